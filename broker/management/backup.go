@@ -41,7 +41,7 @@ type backupAPI struct {
 
 func (s *backupAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "GET " + backupPath, Tag: api.Administrator, Handler: s.getBackup, Query: "vhost queue unreplicated",
+		{Match: "GET " + backupPath, Tag: api.Administrator, Cost: api.Total, Handler: s.getBackup, Query: "vhost queue unreplicated",
 			Response: "", Media: backup.ContentType},
 	}
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -77,26 +79,9 @@ func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ra
 	return c
 }
 
-// channels returns a connection's channels, or all channels if connection is "". They are sorted by connection and channel number.
-func (s *clientAPI) channels(ctx context.Context, connection string, sampling stats.Ranges) []Channel {
-	list := nodequery.Collect[Channel](ctx, s.peers, nodequery.Request{Kind: nodequery.Channels, Name: connection, Ranges: sampling})
-	slices.SortFunc(list, func(a, b Channel) int {
-		return cmp.Or(cmp.Compare(a.ConnectionDetails.Name, b.ConnectionDetails.Name), cmp.Compare(a.Number, b.Number))
-	})
-	return list
-}
-
 // listChannels lists all channels, or only those of the vhost in the request path.
 func (s *clientAPI) listChannels(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
-	vhost, one := p["vhost"]
-	caller := api.CallerOf(r.Context())
-	return api.ReplyList(w, r, slices.DeleteFunc(s.channels(r.Context(), "", sampling), func(c Channel) bool {
-		return !caller.CanSeeUser(c.User) || (one && c.VHost != vhost)
-	}))
+	return replyClients(s, w, r, channelKind, visibleClients(r.Context(), p))
 }
 
 func (s *clientAPI) connectionChannels(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -104,35 +89,45 @@ func (s *clientAPI) connectionChannels(w http.ResponseWriter, r *http.Request, p
 	if err != nil {
 		return err
 	}
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
-	return api.ReplyList(w, r, s.channels(r.Context(), c.Name, sampling))
+	return replyClients(s, w, r, channelKind, clientlist.Scope{Connections: []string{c.Name}})
 }
 
 func (s *clientAPI) getChannel(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
+	c, err := s.findChannel(r, p["name"])
 	if err != nil {
 		return err
 	}
-	connection, _, _ := strings.Cut(p["name"], " (") // a channel is named "<connection> (<number>)"
-	list := s.channels(r.Context(), connection, sampling)
-	i := slices.IndexFunc(list, func(c Channel) bool { return c.Name == p["name"] })
-	if i < 0 {
-		return api.ErrMissing
-	}
-	c := list[i]
 	if caller := api.CallerOf(r.Context()); !caller.CanSeeUser(c.User) {
 		return api.Refuse(caller, errcode.MissingTag, "User not authorised to access object")
 	}
-	c.channelDetails = &channelDetails{ConsumerDetails: []Consumer{}, Publishes: []any{}, Deliveries: []any{}}
-	for _, k := range s.consumers(api.WithoutWarnings(r.Context()), api.Params{"vhost": c.VHost}) { // other nodes have none of its consumers
-		if k.ChannelDetails.Name == c.Name {
-			c.ConsumerDetails = append(c.ConsumerDetails, k)
-		}
+	own := clientlist.Scope{VHost: c.VHost, Connections: []string{c.ConnectionDetails.Name}, Channel: c.Number}
+	return queryOf(s, consumerKind, own).With(api.WithoutWarnings(r.Context()), func(consumers []Consumer) error { // other nodes have none
+		c.channelDetails = &channelDetails{ConsumerDetails: consumers, Publishes: []any{}, Deliveries: []any{}}
+		return api.ReplyOne(w, r, c)
+	})
+}
+
+// findChannel returns the channel with a name of the form "<connection> (<number>)".
+func (s *clientAPI) findChannel(r *http.Request, name string) (c Channel, err error) {
+	sampling, err := ranges(r)
+	if err != nil {
+		return c, err
 	}
-	return api.ReplyOne(w, r, c)
+	connection, rest, _ := strings.Cut(name, " (")
+	number, err := strconv.ParseUint(strings.TrimSuffix(rest, ")"), 10, 16)
+	if err != nil || number == 0 {
+		return c, api.ErrMissing
+	}
+	q := queryOf(s, channelKind, clientlist.Scope{Connections: []string{connection}, Channel: uint16(number)})
+	q.Ranges = sampling
+	err = q.With(r.Context(), func(list []Channel) error {
+		if len(list) == 0 || list[0].Name != name {
+			return api.ErrMissing
+		}
+		c = list[0]
+		return nil
+	})
+	return c, err
 }
 
 // Publisher is an open channel that has published to a queue. In a protocol without channels, it is a connection.
@@ -180,9 +175,13 @@ func columnOf(s stats.Schema, name string) int {
 
 func (p *Publisher) names() []string { return []string{p.ConnectionName, p.UserProvidedName} }
 
-// publishersTo returns the cluster's publishers to the queues, as far as the caller may see them.
-func publishersTo(ctx context.Context, peers nodequery.Client, queues []queue.ID) []Publisher {
-	list := nodequery.Collect[Publisher](ctx, peers, nodequery.Request{Kind: nodequery.QueuePublishers, Queues: queues})
+// publishersTo returns the cluster's publishers to the queues, as far as the caller may see them. With a positive limit,
+// the nodes may return only that many of each queue's busiest publishers.
+func publishersTo(ctx context.Context, peers nodequery.Client, queues []queue.ID, limit int) []Publisher {
+	if !api.CallerOf(ctx).CanMonitor() {
+		limit = 0 // the busiest ones may belong to other users
+	}
+	list := nodequery.Collect[Publisher](ctx, peers, nodequery.Request{Kind: nodequery.QueuePublishers, Queues: queues, Limit: limit})
 	slices.SortFunc(list, func(a, b Publisher) int {
 		return cmp.Or(cmp.Compare(a.ConnectionName, b.ConnectionName), cmp.Compare(a.Channel, b.Channel))
 	})
@@ -194,5 +193,5 @@ func (s *clientAPI) queuePublishers(w http.ResponseWriter, r *http.Request, p ap
 	if err != nil {
 		return err
 	}
-	return api.ReplyListBy(w, r, (*Publisher).names, publishersTo(r.Context(), s.peers, []queue.ID{q.ID}))
+	return api.ReplyListBy(w, r, (*Publisher).names, publishersTo(r.Context(), s.peers, []queue.ID{q.ID}, 0))
 }

@@ -1,7 +1,6 @@
 package management
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -16,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
@@ -27,6 +27,7 @@ type clientAPI struct {
 	defs            api.Catalog
 	audit           *auditlog.Log
 	peers           nodequery.Client
+	memory          api.Memory
 	closeConnection func(ctx context.Context, name, reason string) bool
 }
 
@@ -34,38 +35,38 @@ func (s *clientAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/consumers", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.queueConsumers, Query: api.Listing, Response: []Consumer{},
+			Cost: api.Result, Handler: s.queueConsumers, Query: api.Listing, Response: []Consumer{},
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/publishers", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.queuePublishers, Query: api.Listing, Response: []Publisher{},
+			Cost: api.Result, Handler: s.queuePublishers, Query: api.Listing, Response: []Publisher{},
 		},
-		{Match: "GET /api/connections", Tag: api.Management, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{}},
+		{Match: "GET /api/connections", Tag: api.Management, Cost: api.Total, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{}},
 		{Match: "GET /api/connections/{name}", Tag: api.Management, Handler: s.getConnection, Query: api.Sampling, Response: Connection{}},
 		{Match: "DELETE /api/connections/{name}", Tag: api.Management, Handler: s.deleteConnection, Query: "X-Reason"},
 		{
 			Match: "GET /api/connections/{name}/channels", Tag: api.Management,
-			Handler: s.connectionChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
+			Cost: api.Result, Handler: s.connectionChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
 		},
-		{Match: "GET /api/connections/{name}/sessions", Tag: api.Management, Handler: s.connectionSessions, Query: api.Sampling, Response: []any{}},
+		{Match: "GET /api/connections/{name}/sessions", Tag: api.Management, Cost: api.Result, Handler: s.connectionSessions, Query: api.Sampling, Response: []any{}},
 		{
 			Match: "GET /api/connections/username/{user}", Tag: api.Owner,
-			Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
+			Cost: api.Result, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
 		},
-		{Match: "DELETE /api/connections/username/{user}", Tag: api.Owner, Handler: s.deleteConnectionsOf, Query: "X-Reason"},
+		{Match: "DELETE /api/connections/username/{user}", Tag: api.Owner, Cost: api.Result, Handler: s.deleteConnectionsOf, Query: "X-Reason"},
 		{
 			Match: "GET /api/vhosts/{vhost}/connections", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
+			Cost: api.Total, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
 		},
-		{Match: "GET /api/channels", Tag: api.Management, Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{}},
-		{Match: "GET /api/channels/{name}", Tag: api.Management, Handler: s.getChannel, Query: "columns " + api.Sampling, Response: Channel{}},
+		{Match: "GET /api/channels", Tag: api.Management, Cost: api.Total, Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{}},
+		{Match: "GET /api/channels/{name}", Tag: api.Management, Cost: api.Result, Handler: s.getChannel, Query: "columns " + api.Sampling, Response: Channel{}},
 		{
 			Match: "GET /api/vhosts/{vhost}/channels", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
+			Cost: api.Total, Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
 		},
 		{
 			Match: "GET /api/consumers /api/consumers/{vhost}", Tag: api.Management, VHost: api.AnyVHost, MustExist: true,
-			Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
+			Cost: api.Total, Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
 		},
 	}
 }
@@ -141,7 +142,7 @@ type minorCount struct {
 func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges) Connection {
 	c := Connection{
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
-		Type: "network", Protocol: cmp.Or(i.Protocol, "AMQP 0-9-1"), AuthMechanism: i.Mechanism, State: i.State, BlockedReason: i.Blocked,
+		Type: "network", Protocol: protocolOf(i), AuthMechanism: i.Mechanism, State: i.State, BlockedReason: i.Blocked,
 		Channels: i.Channels, ChannelMax: int(i.ChannelMax), FrameMax: int64(i.FrameMax), Timeout: int(i.Heartbeat.Seconds()),
 		ClientProperties: message.JSONTable(i.ClientProperties), ConnectedAt: i.ConnectedAt.UnixMilli(), ProtocolDetails: i.Details,
 		ContainerID: i.ContainerID,
@@ -185,29 +186,37 @@ func hostPort(a net.Addr) (string, int) {
 	return host, n
 }
 
-// connections returns the cluster's connections, sorted by name. It filters them by the virtual host and user in the URL path.
-func (s *clientAPI) connections(ctx context.Context, p api.Params) []Connection {
-	return s.sampledConnections(ctx, p, stats.Ranges{})
+// queryOf returns the query for the objects in a scope.
+func queryOf[T any](s *clientAPI, kind *clientlist.Kind[T], scope clientlist.Scope) clientlist.Query[T] {
+	return clientlist.Query[T]{Kind: kind, Peers: s.peers, Memory: s.memory, Scope: scope}
 }
 
-func (s *clientAPI) sampledConnections(ctx context.Context, p api.Params, sampling stats.Ranges) []Connection {
-	list := nodequery.Collect[Connection](ctx, s.peers, nodequery.Request{Kind: nodequery.Connections, Ranges: sampling})
-	list = slices.DeleteFunc(list, func(c Connection) bool { return !api.InScope(p, c.VHost, c.User) })
-	slices.SortFunc(list, func(a, b Connection) int { return cmp.Compare(a.Name, b.Name) })
-	return list
+// replyClients responds with the objects in a scope, and the samples that the request asks for.
+func replyClients[T any](s *clientAPI, w http.ResponseWriter, r *http.Request, kind *clientlist.Kind[T], scope clientlist.Scope) (err error) {
+	q := queryOf(s, kind, scope)
+	if q.Ranges, err = ranges(r); err != nil {
+		return err
+	}
+	return q.Reply(w, r)
+}
+
+// visibleClients selects the clients that the caller may see, within the virtual host and user in the URL path. The Gate has checked that
+// the caller may see that user.
+func visibleClients(ctx context.Context, p api.Params) clientlist.Scope {
+	scope := clientlist.Scope{VHost: p["vhost"]}
+	if user, named := p["user"]; named {
+		scope.Users = []string{user}
+	} else if caller := api.CallerOf(ctx); !caller.CanMonitor() {
+		scope.Users = []string{caller.User()}
+	}
+	return scope
 }
 
 func (s *clientAPI) listConnections(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if v, named := p["vhost"]; named && !s.defs.HasVHost(v) {
 		return api.ErrMissing
 	}
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
-	caller := api.CallerOf(r.Context())
-	list := slices.DeleteFunc(s.sampledConnections(r.Context(), p, sampling), func(c Connection) bool { return !caller.CanSeeUser(c.User) })
-	return api.ReplyListBy(w, r, (*Connection).names, list)
+	return replyClients(s, w, r, connectionKind, visibleClients(r.Context(), p))
 }
 
 // findConnection returns the connection named in the URL path. It fails if the caller may not access that connection.
@@ -263,20 +272,25 @@ func (s *clientAPI) deleteConnectionsOf(w http.ResponseWriter, r *http.Request, 
 	return api.Done(w, false)
 }
 
-// closeWhere closes the matching connections on all nodes and returns the number closed. It warns of those that remain.
-func (s *clientAPI) closeWhere(ctx context.Context, which func(*Connection) bool, reason string) (n int) {
+// closeAll closes the connections in a scope on all nodes and returns the number closed. It warns of those that remain.
+func (s *clientAPI) closeAll(ctx context.Context, scope clientlist.Scope, reason string) (n int) {
+	list := func() []clientlist.Key {
+		keys, err := queryOf(s, connectionKind, scope).Keys(ctx)
+		if err != nil {
+			api.Warn(ctx, "connections may still be open: "+err.Error())
+		}
+		return keys
+	}
 	unconfirmed := make(map[string]bool)
-	for _, c := range s.connections(ctx, nil) {
-		switch {
-		case !which(&c):
-		case s.closeConnection(ctx, c.Name, reason):
+	for _, c := range list() {
+		if s.closeConnection(ctx, c.Connection, reason) {
 			n++
-		default: // either it has just closed, or its node did not respond
-			unconfirmed[c.Name] = true
+		} else { // either it has just closed, or its node did not respond
+			unconfirmed[c.Connection] = true
 		}
 	}
 	if len(unconfirmed) > 0 {
-		if open := slices.DeleteFunc(s.connections(ctx, nil), func(c Connection) bool { return !unconfirmed[c.Name] }); len(open) > 0 {
+		if open := slices.DeleteFunc(list(), func(c clientlist.Key) bool { return !unconfirmed[c.Connection] }); len(open) > 0 {
 			api.Warn(ctx, fmt.Sprintf("%d connection(s) may still be open, because their nodes did not respond in time", len(open)))
 		}
 	}
@@ -284,7 +298,7 @@ func (s *clientAPI) closeWhere(ctx context.Context, which func(*Connection) bool
 }
 
 func (s *clientAPI) closeOfUser(ctx context.Context, user, reason string) int {
-	return s.closeWhere(ctx, func(c *Connection) bool { return c.User == user }, reason)
+	return s.closeAll(ctx, clientlist.Scope{Users: []string{user}}, reason)
 }
 
 // Owner is a connection that owns exclusive queues. ID matches topology.Queue.Owner.

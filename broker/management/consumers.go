@@ -1,16 +1,13 @@
 package management
 
 import (
-	"cmp"
-	"context"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/internal/streams"
-	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -96,25 +93,12 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	return c
 }
 
-// consumers returns consumers sorted by queue, channel and tag. It filters them by the virtual host in the URL path, if any.
-func (s *clientAPI) consumers(ctx context.Context, p api.Params) []Consumer {
-	list := nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.Consumers, Name: p["vhost"]})
-	slices.SortFunc(list, func(a, b Consumer) int {
-		x, y := a.ChannelDetails, b.ChannelDetails
-		return cmp.Or(cmp.Compare(a.Queue.VHost, b.Queue.VHost), cmp.Compare(a.Queue.Name, b.Queue.Name),
-			cmp.Compare(x.ConnectionName, y.ConnectionName), cmp.Compare(x.Number, y.Number), cmp.Compare(a.Tag, b.Tag))
-	})
-	return list
-}
-
 func (s *clientAPI) listConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	caller := api.CallerOf(r.Context())
-	list := slices.DeleteFunc(s.consumers(r.Context(), p), func(c Consumer) bool { return !caller.CanSeeUser(c.ChannelDetails.User) })
-	return api.ReplyListBy(w, r, (*Consumer).names, list)
+	return queryOf(s, consumerKind, visibleClients(r.Context(), p)).Reply(w, r)
 }
 
-func (s *clientAPI) consumersOf(ctx context.Context, q *topology.Queue) []Consumer {
-	return slices.DeleteFunc(s.consumers(ctx, api.Params{"vhost": q.VHost}), func(c Consumer) bool { return c.Queue.Name != q.Name })
+func (s *clientAPI) consumersOf(q *topology.Queue) clientlist.Query[Consumer] {
+	return queryOf(s, consumerKind, clientlist.Scope{VHost: q.VHost, Queue: q.Name, QueueID: q.ID})
 }
 
 func (s *clientAPI) queueConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -122,5 +106,5 @@ func (s *clientAPI) queueConsumers(w http.ResponseWriter, r *http.Request, p api
 	if err != nil {
 		return err
 	}
-	return api.ReplyListBy(w, r, (*Consumer).names, s.consumersOf(r.Context(), &q))
+	return s.consumersOf(&q).Reply(w, r)
 }

@@ -49,7 +49,7 @@ func TestResponsesIncludeFieldsRequiredByStrictClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.clients = []Connection{{Name: "c1", VHost: "/", ClientProperties: map[string]any{}}}
-	w.channels = []Channel{{Name: "c1 (1)", VHost: "/", MessageStats: statsMap{}}}
+	w.channels = []Channel{{Name: "c1 (1)", Number: 1, ConnectionDetails: ConnectionDetails{Name: "c1"}, VHost: "/", MessageStats: statsMap{}}}
 	kinds := map[string]string{"n": "float64", "s": "string", "b": "bool", "l": "[]interface {}", "o": "map[string]interface {}"}
 	for _, c := range contract {
 		code, body := w.do("GET " + c.path)

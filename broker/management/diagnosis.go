@@ -3,9 +3,11 @@ package management
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
@@ -42,6 +44,7 @@ func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *n
 	f := &doctor.Facts{
 		Cluster: doctor.Cluster{Health: *cluster}, Targets: s.targets.missing(s.defs, req.VHosts),
 		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
+		Holders: mergeHolders(r.facts), Declarers: s.census.declarers(ctx, s.defs, s.peers, req, len(cluster.Nodes)), Budgets: budgetsOf(r.nodes),
 	}
 	for _, n := range cluster.Nodes {
 		if !slices.ContainsFunc(r.facts, func(x nodeFacts) bool { return x.Node == n.Name }) {
@@ -84,12 +87,11 @@ func (s *stuckAPI) troubledQueues(ctx context.Context, parts []nodeFacts) (list 
 	publishers, consumers := make(map[queue.ID][]doctor.Client), make(map[QueueName][]doctor.Client)
 	var queries sync.WaitGroup
 	queries.Go(func() {
-		for _, p := range publishersTo(ctx, s.peers, ids) {
-			c := doctor.Client{Connection: p.ConnectionName, Name: p.UserProvidedName, User: p.User, Node: p.Node, Rate: p.ChannelRate}
-			publishers[p.Queue] = append(publishers[p.Queue], c)
+		for _, p := range publishersTo(ctx, s.peers, ids, doctor.MaxClients) {
+			publishers[p.Queue] = append(publishers[p.Queue], p.client())
 		}
 	})
-	for _, c := range nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.QueueConsumers, Queues: ids}) {
+	for _, c := range nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.QueueConsumers, Queues: ids, Limit: doctor.MaxClients}) {
 		consumers[c.Queue] = append(consumers[c.Queue], c.client())
 	}
 	queries.Wait()
@@ -100,23 +102,48 @@ func (s *stuckAPI) troubledQueues(ctx context.Context, parts []nodeFacts) (list 
 	return list
 }
 
-// localConsumers returns this node's consumers of the queues.
-func (s *stuckAPI) localConsumers(ids []queue.ID) []Consumer {
-	wanted := make(map[QueueName]bool, len(ids))
-	s.defs.View(func(t *topology.Topology) {
-		for _, id := range ids {
-			if q := t.QueueByID(id); q != nil {
-				wanted[QueueName{q.Name, q.VHost}] = true
+// localConsumers returns this node's consumers of the request's queues. With a Limit, it returns only the busiest ones of each queue.
+func (s *stuckAPI) localConsumers(ctx context.Context, req *nodequery.Request) (all []Consumer) {
+	source := s.clients(ctx)
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(req.Queues))) {
+		var q *topology.Queue
+		if s.defs.View(func(t *topology.Topology) { q = t.QueueByID(id) }); q == nil {
+			continue
+		}
+		var list []Consumer
+		for item := range source.consumers(&clientlist.Scope{VHost: q.VHost, QueueID: id}) {
+			if item.Key.Queue == q.Name {
+				list = appendBusiest(list, item.Describe(), req.Limit, (*Consumer).client)
 			}
 		}
-	})
-	var list []Consumer
-	for _, c := range s.local.Consumers("") {
-		if wanted[c.Queue] {
-			list = append(list, c)
-		}
+		all = append(all, list...)
 	}
-	return list
+	return all
+}
+
+// appendBusiest appends one to list. If limit is positive, it keeps the list short by removing entries that are not among the limit busiest.
+func appendBusiest[T any](list []T, one T, limit int, client func(*T) doctor.Client) []T {
+	if list = append(list, one); len(list) != 2*limit {
+		return list
+	}
+	slices.SortFunc(list, func(a, b T) int { return doctor.BusiestFirst(client(&a), client(&b)) })
+	return list[:limit]
+}
+
+// busiestPublishers applies appendBusiest to the publishers of each queue.
+func busiestPublishers(all []Publisher, limit int) []Publisher {
+	if limit <= 0 {
+		return all
+	}
+	byQueue := make(map[queue.ID][]Publisher)
+	for _, p := range all {
+		byQueue[p.Queue] = appendBusiest(byQueue[p.Queue], p, limit, (*Publisher).client)
+	}
+	return slices.Concat(slices.Collect(maps.Values(byQueue))...)
+}
+
+func (p *Publisher) client() doctor.Client {
+	return doctor.Client{Connection: p.ConnectionName, Name: p.UserProvidedName, User: p.User, Node: p.Node, Rate: p.ChannelRate}
 }
 
 func (c *Consumer) client() doctor.Client {

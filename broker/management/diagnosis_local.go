@@ -24,7 +24,8 @@ type nodeFacts struct {
 	Node       string
 	Queues     []queueFacts // only the troubled ones
 	Unroutable []doctor.Unroutable
-	Outcomes   *nodeOutcomes // nil from a node of release 0.3.0
+	Outcomes   *nodeOutcomes    // nil from a node of release 0.3.0
+	Holders    []*doctor.Holder `json:",omitempty"`
 }
 
 type queueFacts struct {
@@ -40,7 +41,7 @@ const maxLoopChecks = 20
 func (s *stuckAPI) localFacts(ctx context.Context, req *nodequery.Request) nodeFacts {
 	second := s.observer.Second(ctx)
 	perSecond := stats.Range{Last: second, Step: 1, Count: doctor.Window + 1}
-	f := nodeFacts{Node: s.nodes.Self(), Outcomes: s.outcomes.local(s.nodes.Self(), req)}
+	f := nodeFacts{Node: s.nodes.Self(), Outcomes: s.outcomes.local(s.nodes.Self(), req), Holders: localHolders(s.clients(ctx), req)}
 	f.Unroutable = f.Outcomes.unroutable()
 	ids, looping := s.suspects(ctx, req, second)
 	queues := s.observer.Queues(ctx, ids, &stats.Ranges{stats.Lengths: perSecond, stats.Rates: perSecond})
@@ -265,9 +266,7 @@ type targetScanner struct {
 func (s *targetScanner) missing(defs api.Catalog, vhosts []string) (list []doctor.MissingTarget) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var queues int
-	defs.View(func(t *topology.Topology) { queues = t.QueueCount() })
-	if queues <= targetScanAlways || time.Since(s.scannedAt) >= targetScanInterval {
+	if scanIsDue(defs, s.scannedAt) {
 		s.scan(defs)
 	}
 	defs.View(func(t *topology.Topology) {
@@ -285,18 +284,29 @@ func (s *targetScanner) missing(defs api.Catalog, vhosts []string) (list []docto
 
 func (s *targetScanner) scan(defs api.Catalog) {
 	s.scannedAt, s.found = time.Now(), make(map[string][]queue.ID)
+	scanQueues(defs, func(t *topology.Topology, q *topology.Queue) {
+		if len(s.found[q.VHost]) < maxStuck && missingTarget(t, q) != "" {
+			s.found[q.VHost] = append(s.found[q.VHost], q.ID)
+		}
+	})
+}
+
+func scanIsDue(defs api.Catalog, last time.Time) bool {
+	var queues int
+	defs.View(func(t *topology.Topology) { queues = t.QueueCount() })
+	return queues <= targetScanAlways || time.Since(last) >= targetScanInterval
+}
+
+// scanQueues calls visit for each queue that operators can see, under a read lock.
+func scanQueues(defs api.Catalog, visit func(*topology.Topology, *topology.Queue)) {
 	for _, vhost := range defs.VHosts(func(string) bool { return true }) {
-		var ids []queue.ID
-		defs.View(func(t *topology.Topology) {
-			for _, q := range t.Queues(vhost) {
-				ids = append(ids, q.ID)
-			}
-		})
-		for batch := range slices.Chunk(ids, targetScanBatch) {
+		var all []*topology.Queue
+		defs.View(func(t *topology.Topology) { all = t.Queues(vhost) })
+		for batch := range slices.Chunk(all, targetScanBatch) {
 			defs.View(func(t *topology.Topology) {
-				for _, id := range batch {
-					if len(s.found[vhost]) < maxStuck && missingTarget(t, t.QueueByID(id)) != "" {
-						s.found[vhost] = append(s.found[vhost], id)
+				for _, listed := range batch {
+					if q := t.QueueByID(listed.ID); q != nil && !topology.IsReplyQueue(q.Name) {
+						visit(t, q)
 					}
 				}
 			})

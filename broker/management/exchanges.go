@@ -3,6 +3,7 @@ package management
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
@@ -30,7 +31,7 @@ func (s *exchangeAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/exchanges /api/exchanges/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: s.listExchanges, Query: api.Listing + "disable_stats " + api.Sampling, Response: []exchangeJSON{},
+			Cost: api.Total, Handler: s.listExchanges, Query: api.Listing + "disable_stats " + api.Sampling, Response: []exchangeJSON{},
 		},
 		{
 			Match: "GET /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
@@ -40,7 +41,7 @@ func (s *exchangeAPI) routes() []api.Route {
 			Match: "PUT /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: s.putExchange, Creates: true, Body: "type:string durable:boolean auto_delete:boolean internal:boolean arguments:object",
 		},
-		{Match: "DELETE /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.deleteExchange, Query: "if-unused"},
+		{Match: "DELETE /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess, Cost: api.Result, Handler: s.deleteExchange, Query: "if-unused"},
 	}
 }
 
@@ -76,36 +77,41 @@ func showExchange(t *topology.Topology, x *topology.Exchange) exchangeJSON {
 	}
 }
 
-func (s *exchangeAPI) exchanges(ctx context.Context, p api.Params) []exchangeJSON {
-	list := []exchangeJSON{}
-	vhosts := s.defs.Visible(ctx, p)
-	s.defs.View(func(t *topology.Topology) {
-		for _, vhost := range vhosts {
-			for _, x := range t.Exchanges(vhost) {
-				list = append(list, showExchange(t, x))
-			}
-		}
-	})
-	return list
-}
-
 func (s *exchangeAPI) listExchanges(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
-	list := s.exchanges(r.Context(), p)
-	if r.URL.Query().Get("disable_stats") != "true" {
-		s.addTraffic(r.Context(), list, p["vhost"], sampling)
+	rows := api.Rows[*topology.Exchange, exchangeJSON]{Names: func(x *topology.Exchange) []string { return []string{x.Name} }}
+	for _, vhost := range s.defs.Visible(r.Context(), p) {
+		s.defs.View(func(t *topology.Topology) { rows.List = append(rows.List, t.Exchanges(vhost)...) })
 	}
-	return api.ReplyList(w, r, list)
+	rows.Describe = func(ctx context.Context, batch []*topology.Exchange) ([]*exchangeJSON, error) {
+		list := make([]*exchangeJSON, len(batch))
+		s.defs.View(func(t *topology.Topology) {
+			for i, listed := range batch {
+				if x := t.Exchange(listed.VHost, listed.Name); x != nil {
+					list[i] = new(showExchange(t, x))
+				}
+			}
+		})
+		if r.URL.Query().Get("disable_stats") != "true" {
+			s.addTraffic(ctx, slices.DeleteFunc(slices.Clone(list), func(x *exchangeJSON) bool { return x == nil }), p["vhost"], sampling)
+		}
+		return list, nil
+	}
+	return rows.Reply(w, r)
 }
 
 // addTraffic fills in the message statistics of exchanges, summed over all nodes.
-func (s *exchangeAPI) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, sampling stats.Ranges) {
+func (s *exchangeAPI) addTraffic(ctx context.Context, list []*exchangeJSON, vhost string, sampling stats.Ranges) {
+	request := nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: sampling}
+	for _, x := range list {
+		request.Exchanges = append(request.Exchanges, stats.ExchangeName{VHost: x.VHost, Name: x.Name})
+	}
 	sums := make(map[stats.ExchangeName]*stats.Figures)
 	var reports []observe.Coverage
-	for _, a := range s.peers.Query(ctx, nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: sampling}) {
+	for _, a := range s.peers.Query(ctx, request) {
 		reports = append(reports, a.Totals.Coverage)
 		for i := range a.Exchanges {
 			x := &a.Exchanges[i]
@@ -134,12 +140,12 @@ func (s *exchangeAPI) getExchange(w http.ResponseWriter, r *http.Request, p api.
 	}
 	name := spec.ExchangeName(p["exchange"])
 	var (
-		found  []exchangeJSON
+		found  []*exchangeJSON
 		hidden []queue.ID
 	)
 	s.defs.View(func(t *topology.Topology) {
 		if x := t.Exchange(p["vhost"], name); x != nil {
-			found = []exchangeJSON{showExchange(t, x)}
+			found = []*exchangeJSON{new(showExchange(t, x))}
 			if x.DelayQueue != 0 {
 				hidden = append(hidden, x.DelayQueue)
 			}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/internal/find"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
@@ -53,16 +54,12 @@ func (s *Server) Answer(ctx context.Context, request []byte) []byte {
 func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list [][]byte, ok bool) {
 	local := s.cfg.Local
 	switch req.Kind {
-	case nodequery.Connections:
-		list = api.Objects(s.cfg.Logger, local.Connections(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
+	case nodequery.Connections, nodequery.Channels, nodequery.Consumers, clientlist.Describe:
+		return s.localClients(ctx, req)
 	case nodequery.Owners:
 		list = api.Objects(s.cfg.Logger, local.Owners(req.Owners))
-	case nodequery.Channels:
-		list = api.Objects(s.cfg.Logger, local.Channels(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
 	case nodequery.Sessions:
 		list = api.Objects(s.cfg.Logger, local.Sessions(req.Name))
-	case nodequery.Consumers:
-		list = api.Objects(s.cfg.Logger, local.Consumers(req.Name))
 	case nodequery.StreamClients:
 		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localClients(s.cfg.Nodes.Self(), req))
 	case nodequery.StreamLags:
@@ -82,17 +79,18 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 	case nodequery.Log:
 		list = api.Objects(s.cfg.Logger, []logJSON{s.nodeAPI.localLog(req.After, req.Lines)})
 	case nodequery.Stuck:
+		defer s.gate.Memory.ChargeScan(ctx).Close()
 		list = api.Objects(s.cfg.Logger, []stuckJSON{s.stuck.localStuck(ctx, req)})
 	case nodequery.Diagnosis:
 		list = api.Objects(s.cfg.Logger, []nodeFacts{s.stuck.localFacts(ctx, req)})
 	case nodequery.QueueConsumers:
-		list = api.Objects(s.cfg.Logger, s.stuck.localConsumers(req.Queues))
+		list = api.Objects(s.cfg.Logger, s.stuck.localConsumers(ctx, req))
 	case nodequery.QueuePublishers:
 		lister, ok := local.(PublisherLister)
 		if !ok {
 			return nil, false
 		}
-		list = api.Objects(s.cfg.Logger, lister.PublishersTo(req.Queues, s.cfg.Observer.Second(ctx)))
+		list = api.Objects(s.cfg.Logger, busiestPublishers(lister.PublishersTo(req.Queues, s.cfg.Observer.Second(ctx)), req.Limit))
 	case find.ScanQueues, find.ReadRecord:
 		list = s.finder.Local(ctx, req)
 	case nodequery.Tracing:
@@ -107,4 +105,26 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		return nil, false
 	}
 	return list, true
+}
+
+// localClients serves a listing of connections, channels or consumers.
+func (s *Server) localClients(ctx context.Context, req *nodequery.Request) (list [][]byte, ok bool) {
+	local, second, logger := s.cfg.Local, int64(0), s.cfg.Logger
+	if req.Kind != nodequery.Consumers { // they have no samples
+		second = s.cfg.Observer.Second(ctx)
+	}
+	switch selects := req.Value != ""; { // release 0.4.0 and earlier send no selection
+	case selects:
+		source := clientSource{node: s.cfg.Nodes.Self(), defs: s.gate.Defs, local: local, second: second, ranges: &req.Ranges}
+		list, err := source.respond(ctx, req, s.gate.Memory)
+		if err != nil && ctx.Err() == nil {
+			logger.Warn("cannot list this node's clients", "error", err)
+		}
+		return list, err == nil
+	case req.Kind == nodequery.Connections:
+		return api.Objects(logger, local.Connections(req.Name, second, &req.Ranges)), true
+	case req.Kind == nodequery.Channels:
+		return api.Objects(logger, local.Channels(req.Name, second, &req.Ranges)), true
+	}
+	return api.Objects(logger, local.Consumers(req.Name)), true
 }

@@ -102,6 +102,7 @@ func describeOperation(r *api.Endpoint, named schemas) object {
 		"tags":        []string{tagOf(r)},
 		"parameters":  parameterRefs(r),
 		"responses":   responsesOf(r, named),
+		"x-cost":      r.Cost.String(),
 	}
 	if current := deprecatedRoutes[r.Method+" "+r.Pattern]; current != "" {
 		o["deprecated"], o["summary"] = true, "Deprecated: use "+current+"."

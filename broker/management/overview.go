@@ -35,7 +35,7 @@ func (s *overviewAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/overview", Tag: api.Management,
-			Handler: s.overview, Query: "columns disable_stats enable_queue_totals " + api.Sampling, Response: overviewJSON{},
+			Cost: api.Total, Handler: s.overview, Query: "columns disable_stats enable_queue_totals " + api.Sampling, Response: overviewJSON{},
 		},
 		{Match: "GET /api/warren/message-sizes", Tag: api.Monitoring, Handler: s.messageSizes, Query: api.Listing, Response: []class{}},
 	}
@@ -139,8 +139,10 @@ func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Par
 		DisableStats: query.Get("disable_stats") == "true", EnableQueueTotals: query.Get("enable_queue_totals") == "true",
 	}
 	visible := s.defs.VHosts(caller.CanSeeVHost)
-	sum := clusterTotals(ctx, s.peers, sampling)
-	o.ObjectTotals = s.countObjects(ctx, visible, &sum)
+	sum := clusterTotals(ctx, s.peers, nodequery.Request{Ranges: sampling, VHosts: visible, Sum: true})
+	if o.ObjectTotals, err = s.countObjects(ctx, visible, &sum); err != nil {
+		return err
+	}
 	if !o.DisableStats {
 		a := &activityJSON{ChurnRates: statsOf(stats.ChurnSchema, &sum.Churn, &sampling, stats.Lengths)}
 		all := sum.of(visible)
@@ -188,11 +190,15 @@ type totals struct {
 	lacksBacklog            bool          // a node did not report VHost.Backlog
 }
 
-// clusterTotals sums the statistics of all nodes.
-func clusterTotals(ctx context.Context, peers nodequery.Client, sampling stats.Ranges) totals {
+// noVHosts selects no virtual host, because none has the empty name.
+var noVHosts = []string{""}
+
+// clusterTotals sums the statistics of all nodes. It sets the request's kind.
+func clusterTotals(ctx context.Context, peers nodequery.Client, request nodequery.Request) totals {
+	request.Kind = nodequery.Totals
 	sum := totals{VHosts: make(map[string]*observe.VHost)}
 	var reports []observe.Coverage
-	for _, a := range peers.Query(ctx, nodequery.Request{Kind: nodequery.Totals, Ranges: sampling}) {
+	for _, a := range peers.Query(ctx, request) {
 		t := &a.Totals
 		reports = append(reports, t.Coverage)
 		sum.Churn.Add(&t.Churn)
@@ -210,7 +216,7 @@ func clusterTotals(ctx context.Context, peers nodequery.Client, sampling stats.R
 			sum.VHosts[v.Name] = v
 		}
 	}
-	sum.counterGaps, sum.lengthGaps = observe.Missing(reports, &sampling)
+	sum.counterGaps, sum.lengthGaps = observe.Missing(reports, &request.Ranges)
 	sum.Churn.Add(&sum.counterGaps)
 	return sum
 }
@@ -227,8 +233,8 @@ func (t *totals) of(vhosts []string) (sum observe.VHost) {
 }
 
 // countObjects counts the objects that the caller may see.
-func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *totals) objectTotals {
-	n := objectTotals{Connections: all.Connections, Channels: all.Channels, Consumers: all.Consumers}
+func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *totals) (n objectTotals, err error) {
+	n = objectTotals{Connections: all.Connections, Channels: all.Channels, Consumers: all.Consumers}
 	s.defs.View(func(t *topology.Topology) {
 		names := s.queues.index.names(t)
 		for _, vhost := range vhosts {
@@ -242,16 +248,15 @@ func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *to
 			n.Exchanges += t.ExchangeCount(vhost)
 		}
 	})
-	if caller := api.CallerOf(ctx); !caller.CanMonitor() {
-		n.Connections, n.Channels, n.Consumers = 0, 0, 0
-		for _, c := range s.clients.connections(api.WithoutWarnings(ctx), nil) {
-			if caller.CanSeeUser(c.User) {
-				n.Connections++
-				n.Channels += c.Channels
-			}
-		}
+	if api.CallerOf(ctx).CanMonitor() {
+		return n, nil
 	}
-	return n
+	ctx, own := api.WithoutWarnings(ctx), visibleClients(ctx, nil)
+	n.Consumers = 0
+	if n.Connections, err = queryOf(s.clients, connectionKind, own).Count(ctx); err == nil {
+		n.Channels, err = queryOf(s.clients, channelKind, own).Count(ctx)
+	}
+	return n, err
 }
 
 // class is a histogram bucket. It counts the messages above the previous bucket's bound, up to AtMost.
@@ -281,6 +286,6 @@ func classesOf(counts, bounds []uint64) []class {
 
 // messageSizes serves a histogram of message sizes in bytes. It covers all messages published since the nodes started.
 func (s *overviewAPI) messageSizes(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	sum := clusterTotals(r.Context(), s.peers, stats.Ranges{}).Sizes
+	sum := clusterTotals(r.Context(), s.peers, nodequery.Request{VHosts: noVHosts}).Sizes
 	return api.ReplyList(w, r, classesOf(sum.Classes[:], stats.SizeBounds[:]))
 }

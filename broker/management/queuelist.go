@@ -17,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Paging operates on a list of queue names (queuesort.go). Details and current statistics are fetched only for the queues on
-// the requested page.
+// Listings operate on a list of queue names (queuesort.go). Details and current statistics are fetched only for the queues in the response,
+// one batch at a time.
 
 func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	sampling, err := ranges(r)
@@ -31,7 +31,7 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	}
 	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, sampling)
 	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
-		return api.ReplyList(w, r, s.describeQueues(ctx, requestedKinds(r, s.queueNames(ctx, p)), shown))
+		return s.rows(r, requestedKinds(r, s.queueNames(ctx, p)), shown).Reply(w, r)
 	}
 	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // sort the names first, because the response items may not include the sort column
 	if err != nil {
@@ -39,14 +39,24 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	}
 	names = requestedKinds(r, names)
 	names = api.PageItems(names, api.PageJSON{Page: 1, PageSize: len(names)}, query.Get("sort_reverse") == "true")
-	return api.Reply(w, api.Projected(s.describeQueues(ctx, names, shown), query.Get("columns")))
+	return s.rows(r, names, shown).ReplyAll(w, r)
+}
+
+func (s *queueAPI) rows(r *http.Request, names []queueName, shown listOptions) api.Rows[queueName, queueJSON] {
+	shown.heads = shown.statistics && readsHeads(r, len(names))
+	return api.Rows[queueName, queueJSON]{
+		List: names, Names: func(q queueName) []string { return []string{q.name} },
+		Describe: func(ctx context.Context, batch []queueName) ([]*queueJSON, error) {
+			return s.describeQueues(ctx, batch, shown), nil
+		},
+	}
 }
 
 func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	ctx, query := r.Context(), r.URL.Query()
-	match, err := api.NameFilter(ctx, query.Get("name"), query.Get("use_regex") == "true")
+	match, err := api.NameFilterOf(r)
 	if err != nil {
-		return api.NewError(http.StatusBadRequest, "invalid_pagination_parameters", err.Error())
+		return err
 	}
 	sort := query.Get("sort")
 	if sort == "name" || sort == "vhost" {
@@ -69,7 +79,7 @@ func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Para
 		return err
 	}
 	names = api.PageItems(names, page, query.Get("sort_reverse") == "true")
-	return api.ReplyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, sampling)))
+	return s.rows(r, names, listOptionsOf(r, sampling)).ReplyPage(w, r, page)
 }
 
 // requestedKinds removes the streams if the request excludes them. It does not modify names.
@@ -99,7 +109,7 @@ type listOptions struct {
 	ranges     stats.Ranges
 	// detailed adds the idle_since field, which RabbitMQ omits from lists unless columns are requested.
 	detailed bool
-	heads    func(queues int) bool
+	heads    bool // see readsHeads
 }
 
 // readsHeads reports whether to include the timestamp of each queue's first message, which can cost a disk read per queue. If the request
@@ -119,19 +129,20 @@ func listOptionsOf(r *http.Request, sampling stats.Ranges) listOptions {
 		statistics: q.Get("disable_stats") != "true", lengths: q.Get("enable_queue_totals") == "true", ranges: sampling,
 		detailed: q.Get("columns") != "" || strings.TrimSuffix(r.URL.Path, "/") == "/api/queues/detailed",
 		settings: wantsSettings(r),
-		heads:    func(queues int) bool { return readsHeads(r, queues) },
 	}
 }
 
-// describeQueues returns the API representations of the named queues. It omits queues that no longer exist.
-func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
+// describeQueues returns the API representation of each named queue, or nil if the queue no longer exists.
+func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w listOptions) []*queueJSON {
 	list, queues := make([]queueJSON, 0, len(names)), make([]topology.Queue, 0, len(names))
-	s.eachQueue(names, func(t *topology.Topology, _ int, q *topology.Queue) {
+	items := make([]*queueJSON, len(names))
+	s.eachQueue(names, func(t *topology.Topology, i int, q *topology.Queue) {
 		j := describeQueue(t, q, "")
 		if w.settings {
 			j.Settings = effectiveSettings(t, q)
 		}
 		list, queues = append(list, j), append(queues, *q)
+		items[i] = &list[len(list)-1]
 	})
 	ids := make([]queue.ID, len(queues))
 	for i := range queues {
@@ -139,13 +150,9 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 		s.place(&list[i], &queues[i])
 	}
 	if !w.statistics && !w.lengths {
-		return list
+		return items
 	}
-	request := nodequery.Request{Kind: nodequery.Queues, Ranges: w.ranges, Heads: w.statistics && w.heads(len(ids))}
-	if len(ids) > api.MaxPageSize && !w.ranges.Any() && !request.Heads {
-		request.Kind = nodequery.AllQueues
-	}
-	s.addStats(ctx, list, ids, request)
+	s.addStats(ctx, list, ids, nodequery.Request{Kind: nodequery.Queues, Ranges: w.ranges, Heads: w.heads})
 	s.addOwners(ctx, list, queues)
 	for i := range list {
 		switch {
@@ -155,15 +162,13 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 			list[i].IdleSince = ""
 		}
 	}
-	return list
+	return items
 }
 
 // addStats queries the leaders of all queues at once. A queue is shown as down if its leader does not respond. If the leader responds but
 // omits the queue, the queue is shown as empty, without samples.
 func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, request nodequery.Request) {
-	if request.Kind == nodequery.Queues {
-		request.Queues = ids
-	}
+	request.Queues = ids
 	known := make(map[queue.ID]*observe.Queue, len(list))
 	heads := make(map[queue.ID]int64)
 	publishers := 0
@@ -185,7 +190,7 @@ func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.I
 		}
 		if q == nil {
 			q = new(observe.Queue)
-			q.Sampled.Incomplete = request.Kind == nodequery.Queues // only AllQueues omits a queue for being unused
+			q.Sampled.Incomplete = true
 		}
 		list[i].setStats(q, &request.Ranges, now)
 		list[i].publishers = publishers
@@ -259,7 +264,7 @@ func (s *queueAPI) userQueues(w http.ResponseWriter, r *http.Request, p api.Para
 			declared = append(declared, nameOfQueue(q))
 		}
 	})
-	return api.ReplyList(w, r, s.describeQueues(r.Context(), declared, listOptionsOf(r, sampling)))
+	return s.rows(r, declared, listOptionsOf(r, sampling)).Reply(w, r)
 }
 
 // addOwners fills in the owning connection of each exclusive queue.

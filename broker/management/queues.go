@@ -43,12 +43,12 @@ func (s *queueAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/queues /api/queues/detailed /api/queues/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: s.listQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals exclude_streams " + api.Sampling,
+			Cost: api.Total, Handler: s.listQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals exclude_streams " + api.Sampling,
 			Response: []queueJSON{},
 		},
 		{
 			Match: "GET /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.getQueue, Query: "columns effective_settings " + api.Sampling, Response: queueJSON{},
+			Cost: api.Result, Handler: s.getQueue, Query: "columns effective_settings " + api.Sampling, Response: queueJSON{},
 		},
 		{
 			Match: "PUT /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
@@ -56,7 +56,7 @@ func (s *queueAPI) routes() []api.Route {
 		},
 		{
 			Match: "DELETE /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.deleteQueue, Query: "if-empty if-unused force",
+			Cost: api.Result, Handler: s.deleteQueue, Query: "if-empty if-unused force",
 		},
 		{Match: "DELETE /api/queues/{vhost}/{queue}/contents", Tag: api.Management, VHost: api.VHostAccess, Handler: s.purgeQueue},
 		{Match: "PUT /api/queues/{vhost}/{queue}/pause", Tag: api.Management, VHost: api.VHostAccess, Handler: s.pauseQueue(true)},
@@ -67,7 +67,7 @@ func (s *queueAPI) routes() []api.Route {
 		},
 		{
 			Match: "GET /api/users/{user}/queues", Tag: api.Management,
-			Handler: s.userQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals " + api.Sampling, Response: []queueJSON{},
+			Cost: api.Total, Handler: s.userQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals " + api.Sampling, Response: []queueJSON{},
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/explain", Tag: api.Management, VHost: api.VHostAccess,
@@ -307,9 +307,18 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	s.place(&j, &q)
 	list := []queueJSON{j}
 	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: sampling, Heads: readsHeads(r, 1), Publishers: true})
-	consumers := s.clients.consumersOf(api.WithoutWarnings(r.Context()), &q) // most commands that read a queue ignore its consumers
-	details := queueDetails{ConsumerDetails: consumers, Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
-		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), sampling)}
+	s.addOwners(r.Context(), list, []topology.Queue{q})
+	delayed := s.delayed(r.Context(), s.delaysFor(&q), sampling)
+	ctx := api.WithoutWarnings(r.Context()) // most commands that read a queue ignore its consumers
+	return s.clients.consumersOf(&q).With(ctx, func(consumers []Consumer) error {
+		s.addDetails(&list[0], &q, consumers, delayed)
+		return api.ReplyOne(w, r, list[0])
+	})
+}
+
+// addDetails fills in the fields that only a single queue has.
+func (s *queueAPI) addDetails(j *queueJSON, q *topology.Queue, consumers []Consumer, delayed *delayedJSON) {
+	details := queueDetails{ConsumerDetails: consumers, Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int), delayedJSON: delayed}
 	for _, c := range details.ConsumerDetails {
 		if c.ActivityStatus == "single_active" && !q.Stream() { // a stream has one active consumer per group
 			details.SingleActive = &c.Tag
@@ -318,12 +327,12 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 			details.Exclusive = &c.Tag
 		}
 	}
-	if f := list[0].queueStats; f != nil {
+	if f := j.queueStats; f != nil {
 		details.Returns, details.Latency = classesOf(f.from.Returns[:], leader.ReturnBounds[:]), float64(f.from.Latency)/float64(time.Millisecond)
 		details.Publishers, details.ReadyAgain, details.ByPriority = f.publishers, f.from.Returned, f.from.Priorities
 		details.NextRetry, details.LastRetry = api.Milliseconds(f.from.NextRetry), api.Milliseconds(f.from.LastRetry)
 		details.streamJSON = describeStream(f.from.Stream, details.ConsumerDetails)
-		if s.retries(&q) {
+		if s.retries(q) {
 			if details.delayedJSON == nil {
 				details.delayedJSON = new(delayedJSON)
 			}
@@ -334,11 +343,9 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 		details.OpenFiles[node] = 0
 	}
 	s.defs.View(func(t *topology.Topology) {
-		details.MissingDeadLetterExchange, details.SuperStreams = missingDeadLetterExchange(t, &q), streams.SuperStreamsOf(t, &q)
+		details.MissingDeadLetterExchange, details.SuperStreams = missingDeadLetterExchange(t, q), streams.SuperStreamsOf(t, q)
 	})
-	list[0].queueDetails = &details
-	s.addOwners(r.Context(), list, []topology.Queue{q})
-	return api.ReplyOne(w, r, list[0])
+	j.queueDetails = &details
 }
 
 func (s *queueAPI) deleteQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {

@@ -45,7 +45,7 @@ type recordedAnswer struct {
 func populatedWorld(t *testing.T) *world {
 	w := newWorld(t)
 	w.clients = []Connection{{Name: "c1", VHost: "/", User: "u", Node: "n1", ClientProperties: map[string]any{}}}
-	w.channels = []Channel{{Name: "c1 (1)", VHost: "/", User: "u", Node: "n1", MessageStats: statsMap{}}}
+	w.channels = []Channel{{Name: "c1 (1)", Number: 1, ConnectionDetails: ConnectionDetails{Name: "c1"}, VHost: "/", User: "u", Node: "n1", MessageStats: statsMap{}}}
 	w.consumers = []Consumer{{Queue: QueueName{"q1", "/"}, Tag: "t", Arguments: map[string]any{}}}
 	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}, Preferred: "n1"}}
 	w.sight = LocalView{Node: "n1", Zone: "z", Sees: []string{"n1"}, Groups: []GroupMember{{Group: 1, Leading: true, Followers: []Follower{}}}}

@@ -34,7 +34,7 @@ func TestRequestsAboutClientsNameTheNodesThatDidNotRespond(t *testing.T) {
 func TestAClientThatWasFoundNeedsNoWarning(t *testing.T) {
 	w := newWorld(t)
 	w.clients = []Connection{{Name: "c", VHost: "/"}}
-	w.channels = []Channel{{Name: "c (1)", VHost: "/", Node: "n1"}}
+	w.channels = []Channel{{Name: "c (1)", Number: 1, ConnectionDetails: ConnectionDetails{Name: "c"}, VHost: "/", Node: "n1"}}
 	for _, request := range []string{"GET /api/connections/c", "GET /api/connections/c/channels", "GET /api/channels/c%20(1)", "DELETE /api/connections/c"} {
 		if got := w.record(request); got.Code >= 300 || got.Header().Get("Warning") != "" {
 			t.Errorf("%s: %d %v", request, got.Code, got.Header())

@@ -36,15 +36,18 @@ func (s *Server) minReplicas(group uint64) int {
 // summarizeStreams implements streams.List.Streams.
 func (s *queueAPI) summarizeStreams(ctx context.Context, vhosts []string, keep func(queue.ID) bool) map[queue.ID]streams.Summary {
 	var names []queueName
-	ids := make(map[streams.Name]queue.ID)
 	for _, q := range within(s.allQueueNames(), vhosts) {
 		if q.stream && keep(q.id) {
-			names, ids[streams.Name{Name: q.name, VHost: q.vhost}] = append(names, q), q.id
+			names = append(names, q)
 		}
 	}
 	all := make(map[queue.ID]streams.Summary, len(names))
-	for _, q := range s.describeQueues(ctx, names, listOptions{statistics: true, settings: true, heads: func(int) bool { return false }}) {
-		all[ids[streams.Name{Name: q.Name, VHost: q.VHost}]] = summarizeStream(&q)
+	for batch := range slices.Chunk(names, api.MaxPageSize) {
+		for i, q := range s.describeQueues(ctx, batch, listOptions{statistics: true, settings: true}) {
+			if q != nil {
+				all[batch[i].id] = summarizeStream(q)
+			}
+		}
 	}
 	return all
 }

@@ -91,7 +91,7 @@ func (s streamConnectionAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/stream/connections /api/stream/connections/{vhost}", Tag: api.Management, VHost: api.VHostOrMonitor, MustExist: true,
-			Handler: s.list, Query: api.Listing + api.Sampling, Response: []Connection{},
+			Cost: api.Total, Handler: s.list, Query: api.Listing + api.Sampling, Response: []Connection{},
 		},
 		{Match: "GET " + one, Tag: api.Management, VHost: api.AnyVHost, Handler: s.get, Query: api.Sampling, Response: Connection{}},
 		{Match: "DELETE " + one, Tag: api.Management, VHost: api.AnyVHost, Handler: s.delete, Query: "X-Reason"},
@@ -99,15 +99,9 @@ func (s streamConnectionAPI) routes() []api.Route {
 }
 
 func (s streamConnectionAPI) list(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
-	caller := api.CallerOf(r.Context())
-	list := slices.DeleteFunc(s.clients.sampledConnections(r.Context(), p, sampling), func(c Connection) bool {
-		return c.Protocol != streamProtocol || !caller.CanSeeUser(c.User)
-	})
-	return api.ReplyListBy(w, r, (*Connection).names, list)
+	scope := visibleClients(r.Context(), p)
+	scope.Protocol = streamProtocol
+	return replyClients(s.clients, w, r, connectionKind, scope)
 }
 
 func (s streamConnectionAPI) find(r *http.Request, p api.Params) (Connection, error) {

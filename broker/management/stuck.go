@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
@@ -30,12 +31,13 @@ type stuckAPI struct {
 	queueGroups *groupAPI
 	now         func() time.Time // the cluster time
 	targets     targetScanner
+	census      queueCensus
 	outcomes    outcomeSource
 }
 
 func (s *stuckAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "GET /api/warren/stuck /api/warren/stuck/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true, Handler: s.stuck, Response: stuckJSON{}},
+		{Match: "GET /api/warren/stuck /api/warren/stuck/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true, Cost: api.Total, Handler: s.stuck, Response: stuckJSON{}},
 	}
 }
 
@@ -182,8 +184,17 @@ func mergeByOrigin(list []recentConnections) []recentConnections {
 	return slices.Collect(maps.Values(of))
 }
 
+type ranked interface{ rank() (float64, string) }
+
+// keepWorst adds an entry to a list, and keeps the list short.
+func keepWorst[T ranked](list *[]T, entry T) {
+	if *list = append(*list, entry); len(*list) == 4*maxStuck {
+		worst(list)
+	}
+}
+
 // worst sorts each list by severity and then by name, and keeps the first maxStuck entries.
-func worst[T interface{ rank() (float64, string) }](lists ...*[]T) {
+func worst[T ranked](lists ...*[]T) {
 	for _, list := range lists {
 		slices.SortFunc(*list, func(a, b T) int {
 			x, first := a.rank()
@@ -240,40 +251,36 @@ func (s *stuckAPI) leaderlessQueues(groups []groupJSON, vhosts []string) (list [
 
 // localStuck returns the stalled clients and queues on this node, for the cluster-wide report.
 func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j stuckJSON) {
-	second, now := s.observer.Second(ctx), time.Now()
-	clients := make(map[string]stuckClient)
-	for _, c := range s.local.Connections("", second, &stats.Ranges{}) {
-		if !selectsClient(req, c.User, c.VHost) {
+	source, scope, now := s.clients(ctx), clientsOf(req), time.Now()
+	source.notable = true
+	clients, recent := make(map[string]stuckClient), make(map[[2]string]recentConnections)
+	for item := range source.channels(scope) {
+		if scope.Admits(item.Client) {
+			j.addChannel(new(item.Describe()), clients)
+		}
+	}
+	for item := range source.connections(scope) {
+		if !scope.Admits(item.Client) {
 			continue
 		}
+		c := item.Describe()
 		client := stuckClient{c.Name, c.UserProvidedName, c.User, c.Node, c.State, c.BlockedReason}
-		clients[c.Name] = client
+		if _, hasChannel := clients[c.Name]; hasChannel {
+			clients[c.Name] = client
+		}
 		if c.State == "blocked" || c.State == "blocking" || c.State == "flow" {
-			j.Blocked = append(j.Blocked, client)
+			keepWorst(&j.Blocked, client)
 		}
-		if now.Sub(time.UnixMilli(c.ConnectedAt)) < recentConnectionAge {
-			j.Recent = append(j.Recent, recentConnections{c.User, c.PeerHost, c.UserProvidedName, 1})
-		}
-	}
-	for _, c := range s.local.Channels("", second, &stats.Ranges{}) {
-		client, known := clients[c.ConnectionDetails.Name]
-		if !known { // skip a channel whose connection opened after the connections were listed, or belongs to another user
-			continue
-		}
-		channel := stuckChannel{client, c.Number, c.rate("return_unroutable"), c.rate("drop_unroutable"), c.Uncommitted, c.UncommittedAcks}
-		if channel.Returned+channel.Dropped > 0 {
-			j.Unroutable = append(j.Unroutable, channel)
-		}
-		if c.WaitingGetQueue != "" {
-			j.WaitingForMemory = append(j.WaitingForMemory, waitingGet(&c))
-		}
-		if c.Transactional {
-			j.Transactional = append(j.Transactional, channel)
+		if origin := [2]string{c.User, c.PeerHost}; now.Sub(time.UnixMilli(c.ConnectedAt)) < recentConnectionAge {
+			n := recent[origin]
+			recent[origin] = recentConnections{c.User, c.PeerHost, max(c.UserProvidedName, n.UserProvidedName), n.Connections + 1}
 		}
 	}
-	for _, c := range s.local.Consumers("") {
-		if c.WaitingForMemory && selectsClient(req, c.ChannelDetails.User, c.Queue.VHost) {
-			j.WaitingForMemory = append(j.WaitingForMemory, c)
+	j.Recent = slices.Collect(maps.Values(recent))
+	j.Unroutable, j.Transactional = withClients(j.Unroutable, clients), withClients(j.Transactional, clients)
+	for item := range source.consumers(scope) {
+		if c := item.Describe(); c.WaitingForMemory && scope.Admits(item.Client) {
+			keepWorst(&j.WaitingForMemory, c)
 		}
 	}
 	churn := s.observer.Totals(ctx, &stats.Ranges{}).Churn
@@ -283,9 +290,42 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 	return j
 }
 
-// selectsClient reports whether a client belongs in the report. A request's Name selects one user, and its Value one virtual host.
-func selectsClient(req *nodequery.Request, user, vhost string) bool {
-	return (req.Name == "" || req.Name == user) && (req.Value == "" || req.Value == vhost)
+func (s *stuckAPI) clients(ctx context.Context) clientSource {
+	return clientSource{node: s.nodes.Self(), defs: s.defs, local: s.local, second: s.observer.Second(ctx), ranges: &stats.Ranges{}}
+}
+
+// clientsOf selects the clients that belong in the report. A request's Name selects one user, and its Value one virtual host.
+func clientsOf(req *nodequery.Request) *clientlist.Scope {
+	scope := &clientlist.Scope{VHost: req.Value}
+	if req.Name != "" {
+		scope.Users = []string{req.Name}
+	}
+	return scope
+}
+
+// addChannel lists a channel if it is notable. It then adds an empty entry for the channel's connection to clients.
+func (j *stuckJSON) addChannel(c *Channel, clients map[string]stuckClient) {
+	name := c.ConnectionDetails.Name
+	channel := stuckChannel{stuckClient{Name: name}, c.Number, c.rate("return_unroutable"), c.rate("drop_unroutable"), c.Uncommitted, c.UncommittedAcks}
+	if channel.Returned+channel.Dropped > 0 {
+		clients[name] = stuckClient{}
+		keepWorst(&j.Unroutable, channel)
+	}
+	if c.Transactional {
+		clients[name] = stuckClient{}
+		keepWorst(&j.Transactional, channel)
+	}
+	if c.WaitingGetQueue != "" {
+		keepWorst(&j.WaitingForMemory, waitingGet(c))
+	}
+}
+
+// withClients fills in the channels' connections, and leaves out the channels whose connection has closed.
+func withClients(list []stuckChannel, clients map[string]stuckClient) []stuckChannel {
+	for i := range list {
+		list[i].Connection = clients[list[i].Connection.Name]
+	}
+	return slices.DeleteFunc(list, func(c stuckChannel) bool { return c.Connection.Name == "" })
 }
 
 // waitingGet describes a channel's basic.get that waits for memory.

@@ -103,7 +103,7 @@ func tenantWorld(t *testing.T) *world {
 		Name: "secret-connection", VHost: foreign, User: "secret-user", Protocol: "AMQP 1-0", State: "blocked", ConnectedAt: time.Now().UnixMilli(),
 	}}
 	w.channels = []Channel{{
-		Name: "secret-connection (1)", VHost: foreign, User: "secret-user", Transactional: true, MessageStats: statsMap{},
+		Name: "secret-connection (1)", Number: 1, VHost: foreign, User: "secret-user", Transactional: true, MessageStats: statsMap{},
 		ConnectionDetails: ConnectionDetails{Name: "secret-connection"},
 	}}
 	w.consumers = []Consumer{{

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/accounts"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/observe"
@@ -40,7 +41,7 @@ func (s *vhostAPI) routes() []api.Route {
 			Match: "DELETE /api/warren/vhosts/{vhost}/tracing", Tag: api.Administrator, VHost: api.VHostAccess,
 			Handler: s.switchTracing(false), Query: "node",
 		},
-		{Match: "GET /api/vhosts", Tag: api.Management, Handler: s.listVHosts, Query: api.Listing + "disable_stats " + api.Sampling, Response: []vhostJSON{}},
+		{Match: "GET /api/vhosts", Tag: api.Management, Cost: api.Total, Handler: s.listVHosts, Query: api.Listing + "disable_stats " + api.Sampling, Response: []vhostJSON{}},
 		{
 			Match: "GET /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
 			Handler: s.getVHost, Query: "columns " + api.Sampling, Response: vhostJSON{},
@@ -50,7 +51,7 @@ func (s *vhostAPI) routes() []api.Route {
 			Handler: s.putVHost, Creates: true,
 			Body: "description:string tags:array|string default_queue_type:string protected_from_deletion:boolean tracing:boolean",
 		},
-		{Match: "DELETE /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.deleteVHost},
+		{Match: "DELETE /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess, Cost: api.Result, Handler: s.deleteVHost},
 		{
 			Match: "GET /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess,
 			Handler: s.vhostProtection, Response: protectionJSON{},
@@ -85,8 +86,12 @@ type vhostActivity struct {
 }
 
 // addActivity fills in the statistics of virtual hosts, summed over all nodes.
-func (s *vhostAPI) addActivity(ctx context.Context, list []vhostJSON, sampling stats.Ranges) {
-	all := clusterTotals(ctx, s.peers, sampling)
+func (s *vhostAPI) addActivity(ctx context.Context, list []*vhostJSON, sampling stats.Ranges) {
+	request := nodequery.Request{Ranges: sampling}
+	for _, j := range list {
+		request.VHosts = append(request.VHosts, j.Name)
+	}
+	all := clusterTotals(ctx, s.peers, request)
 	for i := range list {
 		v := all.of([]string{list[i].Name})
 		data := statsOf(stats.VHostSchema, &v.Activity, &sampling, stats.Data)
@@ -133,16 +138,21 @@ func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Para
 	if err != nil {
 		return err
 	}
-	list := []vhostJSON{}
-	for _, name := range s.defs.VHosts(api.CallerOf(r.Context()).CanSeeVHost) {
-		if v, ok := s.findVHost(name); ok { // the vhost may have been deleted concurrently
-			list = append(list, s.showVHost(&v))
+	describe := func(ctx context.Context, names []string) ([]*vhostJSON, error) {
+		list, existing := make([]*vhostJSON, len(names)), make([]*vhostJSON, 0, len(names))
+		for i, name := range names {
+			if v, ok := s.findVHost(name); ok {
+				list[i] = new(s.showVHost(&v))
+				existing = append(existing, list[i])
+			}
 		}
+		if r.URL.Query().Get("disable_stats") != "true" {
+			s.addActivity(ctx, existing, sampling)
+		}
+		return list, nil
 	}
-	if r.URL.Query().Get("disable_stats") != "true" {
-		s.addActivity(r.Context(), list, sampling)
-	}
-	return api.ReplyList(w, r, list)
+	names := s.defs.VHosts(api.CallerOf(r.Context()).CanSeeVHost)
+	return api.Rows[string, vhostJSON]{List: names, Names: func(name string) []string { return []string{name} }, Describe: describe}.Reply(w, r)
 }
 
 func (s *vhostAPI) findVHost(name string) (v topology.VHost, ok bool) {
@@ -163,7 +173,7 @@ func (s *vhostAPI) getVHost(w http.ResponseWriter, r *http.Request, p api.Params
 	if !ok {
 		return api.ErrMissing
 	}
-	list := []vhostJSON{s.showVHost(&v)}
+	list := []*vhostJSON{new(s.showVHost(&v))}
 	s.addActivity(r.Context(), list, sampling)
 	return api.ReplyOne(w, r, list[0])
 }
@@ -222,7 +232,7 @@ func (s *vhostAPI) deleteVHost(w http.ResponseWriter, r *http.Request, p api.Par
 		return err
 	}
 	s.audit.Record(r, "vhost.deleted", "vhost", v.Name)
-	s.clients.closeWhere(r.Context(), func(c *Connection) bool { return c.VHost == v.Name }, fmt.Sprintf("vhost '%s' is deleted", v.Name))
+	s.clients.closeAll(r.Context(), clientlist.Scope{VHost: v.Name}, fmt.Sprintf("vhost '%s' is deleted", v.Name))
 	return api.Done(w, false)
 }
 

@@ -35,7 +35,9 @@ func (s *Server) wire() error {
 		ClientLogger: cfg.Logger.With("category", "definitions"),
 	}
 	operations := &auditlog.Operations{Defs: defs, Audit: s.audit, QueueAdmin: cfg.Queues, Core: rules}
-	clients := &clientAPI{defs: defs, audit: s.audit, peers: warningOfSilentNodes(peers, cfg.Nodes), closeConnection: cfg.Clients.CloseConnection}
+	clients := &clientAPI{
+		defs: defs, audit: s.audit, peers: warningOfSilentNodes(peers, cfg.Nodes), memory: s.gate.Memory, closeConnection: cfg.Clients.CloseConnection,
+	}
 	users := &accounts.Users{Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords, Disconnect: clients.closeOfUser}
 	permissions := &accounts.Permissions{Defs: defs, Audit: s.audit, Access: cfg.Access}
 	s.attempts = &accounts.Attempts{Audit: s.audit, Peers: peers, Nodes: cfg.Nodes, Counters: cfg.Attempts, Logger: cfg.Logger}
@@ -118,7 +120,7 @@ func newGate(cfg *Config, defs api.Catalog) *api.Gate {
 		LoginPassword: cfg.Authenticator.LoginPassword, Penalty: cfg.Penalty,
 		TokensOnly: cfg.Restrictions.Passwords, Counters: cfg.Attempts, FindUser: cfg.Access.User,
 		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },
-		Logger:      cfg.Logger, Closed: cfg.Closed,
+		Logger:      cfg.Logger, Closed: cfg.Closed, Memory: api.Memory{Budget: cfg.Core.Memory},
 	}
 	counts := new(stats.Admission)
 	if cfg.Core.Stats != nil {

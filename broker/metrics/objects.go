@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Queue holds the statistics of a queue that this node leads.
@@ -350,6 +351,14 @@ func (s *Server) perObjectHandler(fill func(*scrape, url.Values) error) http.Han
 			defer func() { <-s.perObjectSlots }()
 		default:
 			http.Error(w, "too many concurrent per-object scrapes; try again later", http.StatusServiceUnavailable)
+			return
+		}
+		memory := s.cfg.Memory.Account(budget.Queries, "metrics") // a pool of its own, so that a scrape does not wait behind the HTTP API
+		defer memory.Close()
+		waiting, cancel := context.WithTimeout(r.Context(), memoryTime)
+		defer cancel()
+		if memory.Acquire(waiting, s.cfg.Memory.QueryBytes()) != nil {
+			http.Error(w, "the node's memory budget for per-object scrapes is used up; try again later", http.StatusServiceUnavailable)
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), scrapeTime)

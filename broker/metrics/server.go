@@ -25,6 +25,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
@@ -34,6 +35,8 @@ const (
 	scrapeTime = 30 * time.Second
 	// maxPerObjectScrapes limits concurrent per-object scrapes.
 	maxPerObjectScrapes = 2
+	// memoryTime limits a per-object scrape's wait for memory. It is half of Prometheus's default timeout.
+	memoryTime = 5 * time.Second
 	// headerTime and headerBytes limit the read time and size of request headers, which arrive before authentication.
 	headerTime  = 5 * time.Second
 	headerBytes = 16 << 10
@@ -69,8 +72,10 @@ type Config struct {
 	View func(func(*topology.Topology))
 	// Replication adds the log and replica metrics. It may be nil.
 	Replication func(*Families)
-	Path        string // base path of all endpoints except the probes; default "/metrics"
-	PerObject   bool   // serve per-object metrics at Path instead of aggregated ones
+	// Memory is charged for per-object scrapes. It may be nil.
+	Memory    *budget.Budget
+	Path      string // base path of all endpoints except the probes; default "/metrics"
+	PerObject bool   // serve per-object metrics at Path instead of aggregated ones
 	// Guard is optional authentication middleware for the metrics endpoints. Probes bypass it.
 	Guard  func(http.Handler) http.Handler
 	Logger *slog.Logger // default slog.Default()

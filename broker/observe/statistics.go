@@ -171,25 +171,53 @@ type Totals struct {
 }
 
 // Totals returns this node's aggregate statistics. It polls the queues first, so the result is up to date.
-func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) {
+func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) Totals {
+	return r.totals(ctx, ranges, func() (list []VHost) {
+		r.cfg.Stats.VHosts.All(func(name string, v *stats.VHost) { list = append(list, r.vhost(name, v, ranges)) })
+		return list
+	})
+}
+
+// TotalsOf is like Totals, but includes only the given virtual hosts. If sum is set, it returns their sum under the first name.
+func (r *Recorder) TotalsOf(ctx context.Context, vhosts []string, sum bool, ranges *stats.Ranges) Totals {
+	return r.totals(ctx, ranges, func() (list []VHost) {
+		for _, name := range vhosts {
+			switch v := r.cfg.Stats.VHosts.Find(name); {
+			case v == nil:
+			case !sum:
+				list = append(list, r.vhost(name, v, ranges))
+			default:
+				if list == nil {
+					list = []VHost{{Name: vhosts[0]}}
+				}
+				list[0].Add(new(r.vhost(name, v, ranges)))
+			}
+		}
+		return list
+	})
+}
+
+func (r *Recorder) vhost(name string, v *stats.VHost, ranges *stats.Ranges) VHost {
+	row := lengthRow(r.lengths[name])
+	lengths := r.openVHost(v).Lengths.Figures(vhostLengthSchema, row, r.second, ranges)
+	growth := v.Growth.Figures(vhostLengthSchema, row, r.second, &stats.Ranges{})
+	lengths.From, lengths.To = growth.From, growth.To
+	lengths, backlog := splitLengths(lengths)
+	return VHost{
+		Name:     name,
+		Lengths:  lengths,
+		Backlog:  backlog,
+		Activity: v.History.Figures(stats.VHostSchema, v.Row(), r.second, ranges),
+		Disk:     v.Disk.History.Figures(stats.DiskSchema, v.Disk.Row(), r.second, ranges),
+	}
+}
+
+// totals calls vhosts on the Run goroutine.
+func (r *Recorder) totals(ctx context.Context, ranges *stats.Ranges, vhosts func() []VHost) (t Totals) {
 	n := r.cfg.Stats
 	r.refresh(ctx)
 	r.with(ctx, func() {
-		t.Coverage = r.coverage(ranges)
-		n.VHosts.All(func(name string, v *stats.VHost) {
-			row := lengthRow(r.lengths[name])
-			lengths := r.openVHost(v).Lengths.Figures(vhostLengthSchema, row, r.second, ranges)
-			growth := v.Growth.Figures(vhostLengthSchema, row, r.second, &stats.Ranges{})
-			lengths.From, lengths.To = growth.From, growth.To
-			lengths, backlog := splitLengths(lengths)
-			t.VHosts = append(t.VHosts, VHost{
-				Name:     name,
-				Lengths:  lengths,
-				Backlog:  backlog,
-				Activity: v.History.Figures(stats.VHostSchema, v.Row(), r.second, ranges),
-				Disk:     v.Disk.History.Figures(stats.DiskSchema, v.Disk.Row(), r.second, ranges),
-			})
-		})
+		t.Coverage, t.VHosts = r.coverage(ranges), vhosts()
 		churns := n.Churns()
 		t.Churn = r.churn.Figures(stats.ChurnSchema, churns[:], r.second, ranges)
 	})
@@ -211,11 +239,27 @@ func (r *Recorder) Exchanges(ctx context.Context, vhost string, ranges *stats.Ra
 	r.with(ctx, func() {
 		r.cfg.Stats.Exchanges.All(func(name stats.ExchangeName, x *stats.Exchange) {
 			if vhost == "" || vhost == name.VHost {
-				list = append(list, Exchange{name, r.counters(&x.History, stats.ExchangeSchema).Figures(stats.ExchangeSchema, x.Row(), r.second, ranges)})
+				list = append(list, r.exchange(name, x, ranges))
 			}
 		})
 	})
 	return list
+}
+
+// NamedExchanges is like Exchanges, but includes only the given exchanges.
+func (r *Recorder) NamedExchanges(ctx context.Context, names []stats.ExchangeName, ranges *stats.Ranges) (list []Exchange) {
+	r.with(ctx, func() {
+		for _, name := range names {
+			if x := r.cfg.Stats.Exchanges.Find(name); x != nil {
+				list = append(list, r.exchange(name, x, ranges))
+			}
+		}
+	})
+	return list
+}
+
+func (r *Recorder) exchange(name stats.ExchangeName, x *stats.Exchange, ranges *stats.Ranges) Exchange {
+	return Exchange{name, r.counters(&x.History, stats.ExchangeSchema).Figures(stats.ExchangeSchema, x.Row(), r.second, ranges)}
 }
 
 // Second returns the last sampled second, which is the reference time for rates and samples.

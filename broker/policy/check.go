@@ -58,6 +58,9 @@ func CheckLevel(p *Policy, cluster uint64) error {
 			return level.Require("policy key '"+name+"'", s.Level, cluster)
 		}
 	}
+	if p.Silences("leak_suspected") && cluster < level.Sixth {
+		return level.Require("silencing the finding leak_suspected", level.Sixth, cluster)
+	}
 	if _, err := compileAt(cluster, p.Pattern); err != nil {
 		return level.Require("pattern '"+p.Pattern+"'", level.Second, cluster)
 	}

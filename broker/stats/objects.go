@@ -33,6 +33,13 @@ func (r *registry[K, V]) Of(name K) *V {
 	return v
 }
 
+// Find returns the counters of an object, or nil if it has none.
+func (r *registry[K, V]) Find(name K) *V {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.of[name]
+}
+
 // Forget drops the counters of a deleted object.
 func (r *registry[K, V]) Forget(name K) {
 	r.mu.Lock()

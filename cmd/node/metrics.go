@@ -51,7 +51,7 @@ func (b *builder) startMetrics(p *parts) error {
 		guard = b.management.Monitors
 	}
 	s, err := metrics.New(metrics.Config{
-		Guard: guard,
+		Guard: guard, Memory: b.memory.Budget,
 		Identity: func() metrics.Identity {
 			cluster := b.view.ClusterName(b.cfg.ClusterName)
 			return metrics.Identity{

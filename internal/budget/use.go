@@ -3,8 +3,8 @@ package budget
 // Use is a purpose for which a node holds memory.
 type Use uint8
 
-// Receiving through Unacked count as traffic. Traffic waits for memory. The remaining values count as long-lived data. Long-lived data
-// never waits, and it reduces the memory available for traffic.
+// Receiving through Unacked, and Queries, count as traffic. Traffic waits for memory. The remaining values count as long-lived data.
+// Long-lived data never waits, and it reduces the memory available for traffic.
 const (
 	Receiving    Use = iota // messages that are being read from clients
 	Transactions            // messages of open transactions
@@ -17,15 +17,17 @@ const (
 	Queued                  // messages of transient queues, and indexes of stored messages
 	Definitions             // queues, exchanges, bindings and MQTT sessions
 	Connections             // client connections, with their channels and consumers
+	Queries                 // listings, reports and exports of the HTTP API, and per-object metrics
 
 	numUses
 )
 
 var useNames = [numUses]string{
 	"receiving", "transactions", "publishing", "reading", "delivering", "replaying", "unacked", "caches", "queued", "definitions", "connections",
+	"queries",
 }
 
 // String returns the name of the use in metrics and in the HTTP API.
 func (u Use) String() string { return useNames[u] }
 
-func (u Use) isTraffic() bool { return u <= Unacked }
+func (u Use) isTraffic() bool { return u <= Unacked || u == Queries }

@@ -25,6 +25,8 @@ type wireRequest struct {
 	Tell, Value  string
 	Leaders      map[uint64]string
 	Since        map[string]cursor
+	Exchanges    []stats.ExchangeName
+	Sum          bool
 }
 
 type wireSelection struct {
@@ -59,7 +61,7 @@ func encodeRequest(r *Request) []byte {
 	return encode(wireRequest{
 		About: r.Kind, Name: r.Name, Ranges: r.Ranges, Queues: r.Queues, Heads: r.Heads, Alone: r.Publishers,
 		Order: wireSelection{Falling: true, Most: r.Limit, VHosts: r.VHosts}, Owners: r.Owners, After: r.After, Lines: r.Lines,
-		Tell: r.Command, Value: r.Value, Leaders: r.Leaders, Since: r.resume,
+		Tell: r.Command, Value: r.Value, Leaders: r.Leaders, Since: r.resume, Exchanges: r.Exchanges, Sum: r.Sum,
 	})
 }
 
@@ -69,7 +71,7 @@ func decodeRequest(raw []byte) (*Request, error) {
 	return &Request{
 		Kind: w.About, Name: w.Name, Ranges: w.Ranges, Queues: w.Queues, Heads: w.Heads, Publishers: w.Alone,
 		Limit: w.Order.Most, VHosts: w.Order.VHosts, Owners: w.Owners, After: w.After, Lines: w.Lines,
-		Command: w.Tell, Value: w.Value, Leaders: w.Leaders, resume: w.Since,
+		Command: w.Tell, Value: w.Value, Leaders: w.Leaders, resume: w.Since, Exchanges: w.Exchanges, Sum: w.Sum,
 	}, err
 }
 

@@ -21,11 +21,11 @@ type Kind string
 
 // The kinds of requests. Their values are sent between nodes and must not change.
 const (
-	Queues      Kind = "queues"     // statistics of Request.Queues
-	AllQueues   Kind = "all queues" // statistics of all queues that were ever used
-	column      Kind = "column"     // the statistic named by Request.Name, for all queues; see Client.Column
-	Totals      Kind = "totals"
-	Exchanges   Kind = "exchanges"   // Request.Name optionally selects a vhost
+	Queues      Kind = "queues"      // statistics of Request.Queues
+	AllQueues   Kind = "all queues"  // statistics of all queues that were ever used; sent only by release 0.4.0 and earlier
+	column      Kind = "column"      // the statistic named by Request.Name, for all queues; see Client.Column
+	Totals      Kind = "totals"      // Request.VHosts optionally selects vhosts, and Sum merges them
+	Exchanges   Kind = "exchanges"   // Request.Name optionally selects a vhost, and Request.Exchanges some exchanges
 	Connections Kind = "connections" // Request.Name optionally selects a connection
 	Owners      Kind = "owners"      // the connections listed in Request.Owners
 	Channels    Kind = "channels"    // Request.Name optionally selects a connection
@@ -42,8 +42,8 @@ const (
 	Tracing     Kind = "tracing"               // turns tracing of VHosts[0] on or off according to Value; Name optionally selects a node
 
 	Diagnosis       Kind = "diagnosis"        // facts for the doctor's report; the parameters are those of Stuck
-	QueuePublishers Kind = "queue publishers" // the publishers to Request.Queues
-	QueueConsumers  Kind = "queue consumers"  // the consumers of Request.Queues
+	QueuePublishers Kind = "queue publishers" // the publishers to Request.Queues; with a Limit, at least that many of the busiest of each
+	QueueConsumers  Kind = "queue consumers"  // the consumers of Request.Queues, with the same Limit
 	StreamClients   Kind = "stream clients"   // stream protocol clients; Request.Name optionally selects a connection, and VHosts their vhosts
 	StreamLags      Kind = "stream lags"      // the named consumers of Request.Queues[0]
 
@@ -67,12 +67,15 @@ type Request struct {
 	Heads      bool // also read the timestamp of each queue's first message
 	Publishers bool // also count the publishers to Queues[0]
 
+	Exchanges []stats.ExchangeName
+	Sum       bool // the node may return the sum of VHosts under the name VHosts[0]
+
 	VHosts         []string
 	Limit          int
 	Owners         []string // connection IDs
 	After          uint64
 	Lines          int
-	Command, Value string            // an admin command and its argument; for Stuck, Value selects the clients of one vhost
+	Command, Value string            // an admin command and its argument; for Stuck, Value selects the clients of one vhost; see also package clientlist
 	Leaders        map[uint64]string // maps each group to the leader chosen by a rebalance
 
 	resume map[string]cursor // each node's cursor for reading the remaining head messages

@@ -26,7 +26,16 @@ type coverageObserver interface {
 	Coverage(ctx context.Context, ranges *stats.Ranges) observe.Coverage
 }
 
-var _ coverageObserver = (*observe.Recorder)(nil)
+// selectiveObserver is an optional extension of Observer.
+type selectiveObserver interface {
+	TotalsOf(ctx context.Context, vhosts []string, sum bool, ranges *stats.Ranges) observe.Totals
+	NamedExchanges(ctx context.Context, names []stats.ExchangeName, ranges *stats.Ranges) []observe.Exchange
+}
+
+var (
+	_ coverageObserver  = (*observe.Recorder)(nil)
+	_ selectiveObserver = (*observe.Recorder)(nil)
+)
 
 // Responder runs on each node and answers requests from any node's Client.
 type Responder struct {
@@ -46,6 +55,7 @@ func (r Responder) Respond(ctx context.Context, request []byte) []byte {
 		return nil
 	}
 	resp := Response{Node: r.Node}
+	selective, canSelect := r.Observer.(selectiveObserver)
 	switch req.Kind {
 	case Queues:
 		resp.Queues = r.Observer.Queues(ctx, req.Queues, &req.Ranges)
@@ -60,9 +70,17 @@ func (r Responder) Respond(ctx context.Context, request []byte) []byte {
 	case column:
 		r.addColumn(ctx, req, &resp)
 	case Totals:
-		resp.Totals = r.Observer.Totals(ctx, &req.Ranges)
+		if canSelect && len(req.VHosts) > 0 {
+			resp.Totals = selective.TotalsOf(ctx, req.VHosts, req.Sum, &req.Ranges)
+		} else {
+			resp.Totals = r.Observer.Totals(ctx, &req.Ranges)
+		}
 	case Exchanges:
-		resp.Exchanges = r.Observer.Exchanges(ctx, req.Name, &req.Ranges)
+		if canSelect && len(req.Exchanges) > 0 {
+			resp.Exchanges = selective.NamedExchanges(ctx, req.Exchanges, &req.Ranges)
+		} else {
+			resp.Exchanges = r.Observer.Exchanges(ctx, req.Name, &req.Ranges)
+		}
 		if c, ok := r.Observer.(coverageObserver); ok {
 			resp.Totals.Coverage = c.Coverage(ctx, &req.Ranges)
 		}

@@ -25,14 +25,14 @@ func (s *Limits) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/vhost-limits /api/vhost-limits/{vhost}", Tag: api.Management, VHost: api.VHostOrMonitor, MustExist: true,
-			Handler: api.ListOf(s.vhostLimits), Query: api.Listing, Response: []vhostLimitsJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.vhostLimits), Query: api.Listing, Response: []vhostLimitsJSON{},
 		},
 		{
 			Match: "PUT /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess,
 			Handler: s.changeVHostLimit, Creates: true, Body: "value:integer!",
 		},
 		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.changeVHostLimit},
-		{Match: "GET /api/user-limits", Tag: api.Administrator, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{}},
+		{Match: "GET /api/user-limits", Tag: api.Administrator, Cost: api.Total, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{}},
 		{
 			Match: "GET /api/user-limits/{user}", Tag: api.Owner, MustExist: true,
 			Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},

@@ -27,12 +27,12 @@ func (s *Permissions) Routes() []api.Route {
 		{
 			Match: "GET /api/vhosts/{vhost}/permissions /api/users/{user}/permissions /api/permissions",
 			Tag:   api.Administrator, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.List), Query: api.Listing, Response: []PermissionJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.List), Query: api.Listing, Response: []PermissionJSON{},
 		},
 		{
 			Match: "GET /api/vhosts/{vhost}/topic-permissions /api/users/{user}/topic-permissions /api/topic-permissions",
 			Tag:   api.Administrator, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.ListTopic), Query: api.Listing, Response: []TopicPermissionJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.ListTopic), Query: api.Listing, Response: []TopicPermissionJSON{},
 		},
 		{
 			Match: "GET /api/permissions/{vhost}/{user}", Tag: api.Administrator, VHost: api.VHostAccess,

@@ -29,19 +29,19 @@ type Users struct {
 // Routes returns the route table.
 func (s *Users) Routes() []api.Route {
 	return []api.Route{
-		{Match: "GET /api/users", Tag: api.Administrator, Handler: api.ListOf(s.List), Query: api.Listing, Response: []UserJSON{}},
+		{Match: "GET /api/users", Tag: api.Administrator, Cost: api.Total, Handler: api.ListOf(s.List), Query: api.Listing, Response: []UserJSON{}},
 		{
 			Match: "GET /api/users/without-permissions", Tag: api.Administrator,
-			Handler: s.usersWithoutPermissions, Query: api.Listing, Response: []UserJSON{},
+			Cost: api.Total, Handler: s.usersWithoutPermissions, Query: api.Listing, Response: []UserJSON{},
 		},
-		{Match: "POST /api/users/bulk-delete", Tag: api.Administrator, Handler: s.deleteUsers, Selects: true, Body: "users:array!"},
+		{Match: "POST /api/users/bulk-delete", Tag: api.Administrator, Cost: api.Result, Handler: s.deleteUsers, Selects: true, Body: "users:array!"},
 		{Match: "GET /api/users/{user}", Tag: api.Administrator, Handler: s.getUser, Response: UserJSON{}},
 		{
 			Match: "PUT /api/users/{user}", Tag: api.Administrator,
 			Handler: s.putUser, Creates: true,
 			Body: "password:string password_hash:string hashing_algorithm:string tags:array|string! limits:object permissions:object",
 		},
-		{Match: "DELETE /api/users/{user}", Tag: api.Administrator, Handler: s.deleteUser},
+		{Match: "DELETE /api/users/{user}", Tag: api.Administrator, Cost: api.Result, Handler: s.deleteUser},
 		{Match: "GET /api/auth/hash_password/{password}", Tag: api.Administrator, Handler: s.hashPassword, Response: map[string]string{}},
 	}
 }
@@ -178,9 +178,12 @@ func (s *Users) removeUser(r *http.Request, name string) error {
 
 func (s *Users) usersWithoutPermissions(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	list := []UserJSON{}
-	permissions := s.Access.Permissions()
+	permitted := make(map[string]bool)
+	for _, p := range s.Access.Permissions() {
+		permitted[p.User] = true
+	}
 	for _, u := range s.Access.Users() {
-		if !slices.ContainsFunc(permissions, func(p auth.Permission) bool { return p.User == u.Name }) {
+		if !permitted[u.Name] {
 			list = append(list, s.user(u))
 		}
 	}

@@ -28,6 +28,26 @@ func WithTimeLimit(ctx context.Context, limit time.Duration) (context.Context, c
 	return context.WithTimeout(context.WithValue(ctx, restartKey{}, restart), limit)
 }
 
+// withNewTimeLimit starts the time limit of a request again, for one step of a longer response.
+func withNewTimeLimit(ctx context.Context) (context.Context, context.CancelFunc) {
+	restart, limited := ctx.Value(restartKey{}).(restartFunc)
+	if !limited {
+		return context.WithCancel(ctx)
+	}
+	unlimited, limit := restart()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	stop := context.AfterFunc(unlimited, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+// requestEnded is like ctx.Err, but disregards a time limit that can start again.
+func requestEnded(ctx context.Context) error {
+	if restart, limited := ctx.Value(restartKey{}).(restartFunc); limited {
+		ctx, _ = restart()
+	}
+	return ctx.Err()
+}
+
 // pace calls handle when the request is admitted. Only changes to the definitions need admission. The control socket is exempt, so that an
 // operator can act during an overload. Requests without a time limit are also exempt, because they would hold their slots for too long.
 func (s *Gate) pace(e *Endpoint, r *http.Request, vhost string, handle func(*http.Request) error) error {

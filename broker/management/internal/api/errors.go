@@ -21,6 +21,7 @@ type Error struct {
 	Body   any          // encoded as JSON; nil for an empty body
 
 	denied []any // if set, the Gate logs a denial with these attributes
+	retry  bool  // adds the header Retry-After
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("HTTP %d: %v", e.Status, e.Body) }
@@ -132,6 +133,9 @@ func InPath(err error) error {
 func WriteError(w http.ResponseWriter, err error) {
 	e := codedResponse(err)
 	w.Header().Set(errcode.Header, string(e.Code))
+	if e.retry {
+		w.Header().Set("Retry-After", "1")
+	}
 	if e.Body != nil {
 		writeJSON(w, e.Status, e.Body)
 	} else {

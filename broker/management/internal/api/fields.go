@@ -104,39 +104,39 @@ func indirect(v reflect.Value) reflect.Value {
 	return v
 }
 
-// SortKey orders numbers before strings. Other values are compared as formatted strings.
+// SortKey orders numbers before strings. Other values are compared as formatted strings. Its fields are sent between nodes.
 type SortKey struct {
-	text   bool
-	number float64
-	words  string
+	IsText bool
+	Number float64
+	Text   string
 }
 
 // KeyOf returns the sort key of a value.
 func KeyOf(v any) SortKey {
 	switch r := reflect.ValueOf(v); {
 	case r.CanInt():
-		return SortKey{number: float64(r.Int())}
+		return SortKey{Number: float64(r.Int())}
 	case r.CanUint():
-		return SortKey{number: float64(r.Uint())}
+		return SortKey{Number: float64(r.Uint())}
 	case r.CanFloat():
-		return SortKey{number: r.Float()}
+		return SortKey{Number: r.Float()}
 	case r.Kind() == reflect.String:
-		return SortKey{text: true, words: r.String()}
+		return SortKey{IsText: true, Text: r.String()}
 	case v == nil:
-		return SortKey{text: true} // sorts before all strings
+		return SortKey{IsText: true} // sorts before all strings
 	}
-	return SortKey{text: true, words: fmt.Sprint(v)}
+	return SortKey{IsText: true, Text: fmt.Sprint(v)}
 }
 
 // Compare is like cmp.Compare.
 func (a SortKey) Compare(b SortKey) int {
-	if a.text != b.text {
-		if b.text {
+	if a.IsText != b.IsText {
+		if b.IsText {
 			return -1
 		}
 		return 1
 	}
-	return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.words, b.words))
+	return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Text, b.Text))
 }
 
 // MarshalRenamed encodes a struct, and repeats each renamed field under its current name. The type

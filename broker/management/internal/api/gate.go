@@ -28,6 +28,7 @@ type Gate struct {
 	FindUser       func(name string) (auth.User, bool)
 	ResolveNode    func(name string) string // expands the short name of a node
 	Admission      *admission.Window
+	Memory         Memory
 	Closed         func() (reason string, localUsers []string) // see checkOpen; may be nil
 	Logger         *slog.Logger
 
@@ -158,7 +159,7 @@ func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Par
 		}
 		defer leave()
 	}
-	return e.Handler(w, withWarnings(w, withTypoCheck(&e.Route, w, r)), p)
+	return s.reserve(e, r, func(r *http.Request) error { return e.Handler(w, withWarnings(w, withTypoCheck(&e.Route, w, r)), p) })
 }
 
 func (s *Gate) checkRestrictions(e *Endpoint, r *http.Request) error {

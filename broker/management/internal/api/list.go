@@ -1,10 +1,8 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -34,82 +32,21 @@ type PageJSON struct {
 	TotalCount    int   `json:"total_count"`
 }
 
-// ReplyList responds with a list, applying the query parameters "columns", "sort" and "sort_reverse". If "page" is present,
-// it also applies "name", "use_regex" and "page_size".
+// ReplyList is Rows.Reply for items that are already described.
 func ReplyList[T any](w http.ResponseWriter, r *http.Request, list []T) error {
 	return ReplyListBy(w, r, namesOf[T], list)
 }
 
 // ReplyListBy is like ReplyList, but calls names to get the strings matched by the "name" query parameter.
 func ReplyListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) []string, list []T) error {
-	return replyList(w, r, names, list, func(w http.ResponseWriter, list []T, columns string) error {
-		return Reply(w, Projected(list, columns))
-	})
-}
-
-// StreamListBy is like ReplyListBy, but never holds the JSON of the whole list in memory.
-func StreamListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) []string, list []T) error {
-	return replyList(w, r, names, list, streamItems[T])
-}
-
-// streamItems responds with a JSON array, and encodes one item at a time.
-func streamItems[T any](w http.ResponseWriter, list []T, columns string) error {
-	const flushBytes = 32 << 10
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusOK)
-	b := bytes.NewBufferString("[")
-	e := json.NewEncoder(b)
-	e.SetEscapeHTML(false)
+	items := make([]*T, len(list))
 	for i := range list {
-		if i > 0 {
-			b.WriteByte(',')
-		}
-		err := e.Encode(Projected(list[i:i+1], columns)[0])
-		if err != nil {
-			return err
-		}
-		b.Truncate(b.Len() - 1) // Encode appends a newline.
-		if b.Len() >= flushBytes {
-			_, _ = w.Write(b.Next(b.Len())) // fails only if the client has disconnected
-		}
+		items[i] = &list[i]
 	}
-	b.WriteByte(']')
-	_, _ = w.Write(b.Bytes()) // fails only if the client has disconnected
-	return nil
+	return Rows[*T, T]{List: items, Names: names, Describe: described[T]}.Reply(w, r)
 }
 
-// replyList filters, sorts and pages a list. It calls replyAll if the request does not select a page.
-func replyList[T any](w http.ResponseWriter, r *http.Request, names func(*T) []string, list []T,
-	replyAll func(w http.ResponseWriter, list []T, columns string) error,
-) error {
-	q := r.URL.Query()
-	paged, total := q.Get("page") != "", len(list)
-	if paged {
-		match, err := NameFilter(r.Context(), q.Get("name"), q.Get("use_regex") == "true")
-		if err != nil {
-			return NewError(http.StatusBadRequest, "invalid_pagination_parameters", err.Error())
-		}
-		if match != nil {
-			list = slices.DeleteFunc(slices.Clone(list), func(one T) bool { return !slices.ContainsFunc(names(&one), match) })
-		}
-	}
-	if column := q.Get("sort"); column != "" {
-		list = Sorted(list, func(one T) SortKey { return KeyOf(FieldAt(reflect.ValueOf(&one), column)) }, SortKey.Compare)
-	}
-	reverse := q.Get("sort_reverse") == "true"
-	if !paged {
-		if reverse {
-			list = slices.Clone(list)
-			slices.Reverse(list)
-		}
-		return replyAll(w, list, q.Get("columns"))
-	}
-	p, err := PageOf(q, len(list), total)
-	if err != nil {
-		return err
-	}
-	return ReplyPage(w, r, p, PageItems(list, p, reverse))
-}
+func described[T any](_ context.Context, items []*T) ([]*T, error) { return items, nil }
 
 // namesOf returns the item's fields that are matched by the "name" query parameter.
 func namesOf[T any](one *T) []string {
@@ -163,16 +100,35 @@ func NameFilter(ctx context.Context, name string, expression bool) (func(string)
 	return func(s string) bool { return ctx.Err() == nil && p.Match(s) }, nil
 }
 
-// PageOf parses the paging parameters. n is the number of items after filtering, and total is the number before filtering.
-func PageOf(q url.Values, n, total int) (PageJSON, error) {
-	page, err := strconv.Atoi(q.Get("page"))
-	size := defaultPageSize
+// NameFilterOf returns the NameFilter of a request's query parameters.
+func NameFilterOf(r *http.Request) (func(string) bool, error) {
+	q := r.URL.Query()
+	match, err := NameFilter(r.Context(), q.Get("name"), q.Get("use_regex") == "true")
+	if err != nil {
+		return nil, NewError(http.StatusBadRequest, "invalid_pagination_parameters", err.Error())
+	}
+	return match, nil
+}
+
+// ParsePage returns the query parameters "page" and "page_size".
+func ParsePage(q url.Values) (page, size int, err error) {
+	page, err = strconv.Atoi(q.Get("page"))
+	size = defaultPageSize
 	if s := q.Get("page_size"); err == nil && s != "" {
 		size, err = strconv.Atoi(s)
 	}
 	if err != nil || page < 1 || size < 1 || size > MaxPageSize {
-		return PageJSON{}, NewError(http.StatusBadRequest, "invalid_pagination_parameters",
+		return 0, 0, NewError(http.StatusBadRequest, "invalid_pagination_parameters",
 			fmt.Sprintf("page and page_size must be positive integers, and page_size must not exceed %d", MaxPageSize))
+	}
+	return page, size, nil
+}
+
+// PageOf parses the paging parameters. n is the number of items after filtering, and total is the number before filtering.
+func PageOf(q url.Values, n, total int) (PageJSON, error) {
+	page, size, err := ParsePage(q)
+	if err != nil {
+		return PageJSON{}, err
 	}
 	pages := max(1, (n+size-1)/size)
 	if page > pages {
@@ -198,28 +154,12 @@ func PageItems[T any](list []T, p PageJSON, reverse bool) []T {
 	return page
 }
 
-// ReplyPage responds with a page. list holds only the items on that page.
-func ReplyPage[T any](w http.ResponseWriter, r *http.Request, p PageJSON, list []T) error {
-	p.Items = Projected(list, r.URL.Query().Get("columns"))
-	p.ItemCount = len(p.Items)
-	return Reply(w, p)
-}
-
 // ReplyOne responds with one object, and applies the columns parameter.
 func ReplyOne[T any](w http.ResponseWriter, r *http.Request, one T) error {
-	return Reply(w, Projected([]T{one}, r.URL.Query().Get("columns"))[0])
-}
-
-// Projected reduces each item to the fields named in columns, a comma-separated list. If columns is "", it keeps all fields.
-func Projected[T any](list []T, columns string) []any {
-	items := make([]any, len(list))
-	for i := range list {
-		items[i] = &list[i]
-		if columns != "" {
-			items[i] = project(reflect.ValueOf(&list[i]), strings.Split(columns, ","))
-		}
+	if columns := r.URL.Query().Get("columns"); columns != "" {
+		return Reply(w, project(reflect.ValueOf(&one), strings.Split(columns, ",")))
 	}
-	return items
+	return Reply(w, &one)
 }
 
 // project returns the given columns of an object.

@@ -22,6 +22,7 @@ type Route struct {
 	VHost     vhostCheck // required if a pattern has {vhost}
 	MustExist bool       // respond with 404 unless the virtual host and the user in the path exist
 	Closed    string     // if not "", the route is restricted to the control socket, and this text gives the reason
+	Cost      Cost
 	Handler   Handler
 
 	Query    string // names of the query parameters

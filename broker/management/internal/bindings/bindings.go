@@ -33,23 +33,23 @@ func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/queues/{vhost}/{queue}/bindings", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.queueBindings, Query: api.Listing, Response: []bindingJSON{},
+			Cost: api.Result, Handler: s.queueBindings, Query: api.Listing, Response: []bindingJSON{},
 		},
 		{
 			Match: "GET /api/exchanges/{vhost}/{exchange}/bindings/source", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.ofExchange(true)), Query: api.Listing, Response: []bindingJSON{},
+			Cost: api.Result, Handler: s.ofExchange(true), Query: api.Listing, Response: []bindingJSON{},
 		},
 		{
 			Match: "GET /api/exchanges/{vhost}/{exchange}/bindings/destination", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.ofExchange(false)), Query: api.Listing, Response: []bindingJSON{},
+			Cost: api.Result, Handler: s.ofExchange(false), Query: api.Listing, Response: []bindingJSON{},
 		},
 		{
 			Match: "GET /api/bindings /api/bindings/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.bindings), Query: api.Listing, Response: []bindingJSON{},
+			Cost: api.Total, Handler: s.bindings, Query: api.Listing, Response: []bindingJSON{},
 		},
 		{
 			Match: "GET /api/bindings/{vhost}/e/{source}/q/{destination}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(toQueue.all), Query: api.Listing, Response: []bindingJSON{},
+			Cost: api.Result, Handler: api.ListOf(toQueue.all), Query: api.Listing, Response: []bindingJSON{},
 		},
 		{
 			Match: "POST /api/bindings/{vhost}/e/{source}/q/{destination}", Tag: api.Management, VHost: api.VHostAccess,
@@ -62,7 +62,7 @@ func (s *API) Routes() []api.Route {
 		{Match: "DELETE /api/bindings/{vhost}/e/{source}/q/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess, Handler: toQueue.del},
 		{
 			Match: "GET /api/bindings/{vhost}/e/{source}/e/{destination}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(toExchange.all), Query: api.Listing, Response: []bindingJSON{},
+			Cost: api.Result, Handler: api.ListOf(toExchange.all), Query: api.Listing, Response: []bindingJSON{},
 		},
 		{
 			Match: "POST /api/bindings/{vhost}/e/{source}/e/{destination}", Tag: api.Management, VHost: api.VHostAccess,
@@ -180,28 +180,27 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error
 	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
 }
 
+// reply responds with a list of bindings.
+func reply(w http.ResponseWriter, r *http.Request, list []*topology.Binding) error {
+	names := func(b *topology.Binding) []string { return []string{b.Source, b.Destination, b.RoutingKey} }
+	return api.Rows[*topology.Binding, bindingJSON]{List: list, Names: names, Describe: api.Each(Show)}.Reply(w, r)
+}
+
 // ofExchange lists the bindings whose source (if from is true) or destination (if false) is the exchange in the URL path.
-func (s *API) ofExchange(from bool) func(context.Context, api.Params) []bindingJSON {
-	return func(_ context.Context, p api.Params) []bindingJSON {
-		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])
+func (s *API) ofExchange(from bool) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		var list []*topology.Binding
 		s.Defs.View(func(t *topology.Topology) {
-			if !from {
-				for _, b := range t.BindingsTo(p["vhost"], name, true) {
-					list = append(list, Show(b))
-				}
-				return
-			}
-			if name == "" {
-				list = append(list, implicitBindings(t, p["vhost"])...)
-				return
-			}
-			for _, b := range t.Bindings(p["vhost"]) {
-				if b.Source == name {
-					list = append(list, Show(b))
-				}
+			switch name := spec.ExchangeName(p["exchange"]); {
+			case !from:
+				list = t.BindingsTo(p["vhost"], name, true)
+			case name == "":
+				list = implicitBindings(t, p["vhost"])
+			default:
+				list = t.BindingsFrom(p["vhost"], name)
 			}
 		})
-		return list
+		return reply(w, r, list)
 	}
 }
 
@@ -246,28 +245,24 @@ func propertiesKey(key string, arguments map[string]any) string {
 
 // implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply-to queues to keep their names
 // secret, because anyone who knows such a name can send replies to the queue.
-func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
+func implicitBindings(t *topology.Topology, vhost string) (list []*topology.Binding) {
 	for _, q := range t.Queues(vhost) {
 		if !topology.IsReplyQueue(q.Name) {
-			list = append(list, Show(implicit(vhost, q.Name)))
+			list = append(list, implicit(vhost, q.Name))
 		}
 	}
 	return list
 }
 
 // bindings lists the bindings of the visible virtual hosts. Within each virtual host, the implicit bindings come first.
-func (s *API) bindings(ctx context.Context, p api.Params) []bindingJSON {
-	list := []bindingJSON{}
-	vhosts := s.Defs.Visible(ctx, p)
-	s.Defs.View(func(t *topology.Topology) {
-		for _, vhost := range vhosts {
-			list = append(list, implicitBindings(t, vhost)...)
-			for _, b := range t.Bindings(vhost) {
-				list = append(list, Show(b))
-			}
-		}
-	})
-	return list
+func (s *API) bindings(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	var list []*topology.Binding
+	for _, vhost := range s.Defs.Visible(r.Context(), p) {
+		s.Defs.View(func(t *topology.Topology) {
+			list = append(append(list, implicitBindings(t, vhost)...), t.Bindings(vhost)...)
+		})
+	}
+	return reply(w, r, list)
 }
 
 func (s *API) queueBindings(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -275,11 +270,7 @@ func (s *API) queueBindings(w http.ResponseWriter, r *http.Request, p api.Params
 	if err != nil {
 		return err
 	}
-	list := []bindingJSON{Show(implicit(q.VHost, q.Name))}
-	s.Defs.View(func(t *topology.Topology) {
-		for _, b := range t.BindingsTo(q.VHost, q.Name, false) {
-			list = append(list, Show(b))
-		}
-	})
-	return api.ReplyList(w, r, list)
+	list := []*topology.Binding{implicit(q.VHost, q.Name)}
+	s.Defs.View(func(t *topology.Topology) { list = append(list, t.BindingsTo(q.VHost, q.Name, false)...) })
+	return reply(w, r, list)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// maxClients limits the publishers and the consumers that one finding names.
-const maxClients = 10
+// MaxClients limits the publishers and the consumers that one finding names.
+const MaxClients = 10
 
 // Client is a connection that takes part in a finding.
 type Client struct {
@@ -24,12 +24,15 @@ type Client struct {
 
 func (c *Client) rate() float64 { return *cmp.Or(c.Rate, new(0.0)) }
 
+// BusiestFirst orders clients by their rates, as findings list them.
+func BusiestFirst(a, b Client) int {
+	return cmp.Or(cmp.Compare(b.rate(), a.rate()), cmp.Compare(a.Connection, b.Connection))
+}
+
 // busiest returns the clients with the highest rates.
 func busiest(clients []Client) []Client {
-	sorted := slices.SortedFunc(slices.Values(clients), func(a, b Client) int {
-		return cmp.Or(cmp.Compare(b.rate(), a.rate()), cmp.Compare(a.Connection, b.Connection))
-	})
-	return sorted[:min(maxClients, len(sorted))]
+	sorted := slices.SortedFunc(slices.Values(clients), BusiestFirst)
+	return sorted[:min(MaxClients, len(sorted))]
 }
 
 func blockedPublishers(blocked []Client) (found []Finding) {

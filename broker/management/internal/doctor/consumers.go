@@ -68,7 +68,7 @@ func (all consumers) finding(kind, predicate, remedy string, describe func(*Cons
 	q, evidence := Queue{VHost: all[0].VHost, Name: all[0].Queue}, []string{}
 	for i, c := range all {
 		q.ConsumedBy = append(q.ConsumedBy, c.Client)
-		if i < maxClients {
+		if i < MaxClients {
 			evidence = append(evidence, fmt.Sprintf("Consumer %q %s.", c.Tag, describe(&c)))
 		}
 	}

@@ -36,6 +36,10 @@ type Facts struct {
 	Blocked    []Client     // publishers that an alarm or a quota blocks
 	Starved    []Client     // consumers that wait for memory
 
+	Holders   []*Holder  // largest first
+	Declarers []Declarer // likewise
+	Budgets   []Budget
+
 	Refusals  []Refusal
 	Consumers []Consumer // the notable ones
 	Overtaken []Overtaken
@@ -72,11 +76,11 @@ type Finding struct {
 	Evidence   []string `json:"evidence"`
 	Publishers []Client `json:"publishers,omitempty"`
 	Consumers  []Client `json:"consumers,omitempty"`
-	Clients    []Client `json:"clients,omitempty"` // those whose requests are refused
+	Clients    []Client `json:"clients,omitempty"` // those whose requests are refused, or that hold too much
 	Remedy     string   `json:"remedy"`
 	SilencedBy string   `json:"silenced_by,omitempty"` // the name of a policy
 
-	user    string // whose logins fail
+	user    string // whose logins fail, or who leaks
 	history int    // the seconds of a queue's history that the finding relies on
 }
 
@@ -94,14 +98,15 @@ func Diagnose(f *Facts) Report {
 		f = &Facts{Cluster: f.Cluster}
 	}
 	outcomes, unproven := f.outcomeFindings()
-	outcomes, silenced := f.splitSilenced(outcomes)
+	outcomes, silenced := f.splitSilenced(append(outcomes, f.leaks()...))
 	unproven, _ = f.splitSilenced(unproven)
-	found := slices.Concat(f.Cluster.findings(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
+	found := slices.Concat(f.Cluster.findings(), f.fullBudgets(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
 	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
 	r.Unknown, r.Notes = append(r.Unknown, shortHistories(unproven)...), append(f.Cluster.notes(), f.Cluster.throttlingNotes()...)
 	for i := range r.Findings {
 		f.explainByPolicies(&r.Findings[i])
+		f.explainByBudget(&r.Findings[i])
 		f.Cluster.explainByOpenFiles(&r.Findings[i])
 	}
 	switch {

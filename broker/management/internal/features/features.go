@@ -28,7 +28,7 @@ func (s *API) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/deprecated-features/used", Tag: api.Management,
-			Handler: s.deprecatedFeatures(true), Query: api.Listing, Response: []deprecatedJSON{},
+			Cost: api.Total, Handler: s.deprecatedFeatures(true), Query: api.Listing, Response: []deprecatedJSON{},
 		},
 		{Match: "GET /api/extensions", Tag: api.Management, Handler: listExtensions, Query: api.Listing, Response: []any{}},
 	}

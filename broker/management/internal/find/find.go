@@ -69,7 +69,7 @@ func New(cfg Config) *API {
 func (a *API) Routes() []api.Route {
 	return []api.Route{{
 		Match: "GET /api/warren/messages/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-		Handler: a.find, Query: "message_id correlation_id header queue", Response: report{},
+		Cost: api.Total, Handler: a.find, Query: "message_id correlation_id header queue", Response: report{},
 	}}
 }
 

@@ -39,7 +39,7 @@ func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/warren/mqtt/retained/{vhost}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.listRetained, Query: api.Listing + "topic_filter", Response: []retainedJSON{},
+			Cost: api.Total, Handler: s.listRetained, Query: api.Listing + "topic_filter", Response: []retainedJSON{},
 		},
 		{
 			Match: "GET /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess,
@@ -48,7 +48,7 @@ func (s *API) Routes() []api.Route {
 		{Match: "DELETE /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.deleteRetained},
 		{
 			Match: "GET /api/warren/mqtt/sessions/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.mqttSessions), Query: api.Listing, Response: []mqttSessionJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.mqttSessions), Query: api.Listing, Response: []mqttSessionJSON{},
 		},
 		{
 			Match: "DELETE /api/warren/mqtt/sessions/{vhost}/{client_id}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
@@ -157,7 +157,7 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 		}
 		list = append(list, &item)
 	}
-	return api.StreamListBy(w, r, func(m **retainedJSON) []string { return []string{(*m).Topic} }, list)
+	return api.ReplyListBy(w, r, func(m **retainedJSON) []string { return []string{(*m).Topic} }, list)
 }
 
 func (s *API) getRetained(w http.ResponseWriter, r *http.Request, p api.Params) error {

@@ -31,7 +31,7 @@ func (s *Runtime) Routes() []api.Route {
 		{
 			Match: "GET /api/parameters /api/parameters/{component} /api/parameters/{component}/{vhost}",
 			Tag:   api.Policymaker, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.parameters), Query: api.Listing, Response: []ParameterJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.parameters), Query: api.Listing, Response: []ParameterJSON{},
 		},
 		{
 			Match: "GET /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,

@@ -193,9 +193,16 @@ type bufferedResponse struct {
 	body   bytes.Buffer
 }
 
-func (k *bufferedResponse) Header() http.Header         { return k.header }
-func (k *bufferedResponse) WriteHeader(status int)      { k.status = status }
-func (k *bufferedResponse) Write(b []byte) (int, error) { return k.body.Write(b) }
+func (k *bufferedResponse) Header() http.Header    { return k.header }
+func (k *bufferedResponse) WriteHeader(status int) { k.status = status }
+
+// Write fails once the response is too large for an event, which ends a streamed list.
+func (k *bufferedResponse) Write(b []byte) (int, error) {
+	if k.body.Len() > maxUpdateBytes {
+		return 0, http.ErrContentLength
+	}
+	return k.body.Write(b[:min(len(b), maxUpdateBytes+1)])
+}
 
 // eventWriter sends events one by one.
 type eventWriter struct {

@@ -20,7 +20,7 @@ type Actions struct {
 // Routes returns the route table.
 func (s *Actions) Routes() []api.Route {
 	return []api.Route{
-		{Match: "GET /api/warren/stream-actions", Tag: api.Management, Handler: s.ofVHosts, Response: []vhostActions{}},
+		{Match: "GET /api/warren/stream-actions", Tag: api.Management, Cost: api.Total, Handler: s.ofVHosts, Response: []vhostActions{}},
 		{
 			Match: "GET /api/warren/streams/{vhost}/{queue}/actions", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: s.ofStream, Response: allowedActions{},

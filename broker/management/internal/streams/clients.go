@@ -36,7 +36,7 @@ func (s *Clients) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/stream/publishers /api/stream/publishers/{vhost} /api/stream/connections/{vhost}/{name}/publishers",
-			Tag:   api.Management, VHost: api.AnyVHost, MustExist: true, Handler: s.listPublishers, Query: api.Listing, Response: []Publisher{},
+			Tag:   api.Management, VHost: api.AnyVHost, MustExist: true, Cost: api.Total, Handler: s.listPublishers, Query: api.Listing, Response: []Publisher{},
 		},
 		{
 			Match: "GET /api/stream/publishers/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
@@ -44,7 +44,7 @@ func (s *Clients) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/stream/consumers /api/stream/consumers/{vhost} /api/stream/connections/{vhost}/{name}/consumers",
-			Tag:   api.Management, VHost: api.AnyVHost, MustExist: true, Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
+			Tag:   api.Management, VHost: api.AnyVHost, MustExist: true, Cost: api.Total, Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
 		},
 		{
 			Match: "GET /api/warren/streams/{vhost}/{queue}/consumers", Tag: api.Management, VHost: api.VHostAccess,

@@ -27,7 +27,7 @@ func (s *List) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/warren/streams /api/warren/streams/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: s.list, Query: api.Listing, Response: []Summary{},
+			Cost: api.Total, Handler: s.list, Query: api.Listing, Response: []Summary{},
 		},
 		{
 			Match: "GET /api/warren/super-streams/{vhost}/{name}", Tag: api.Management, VHost: api.VHostAccess,

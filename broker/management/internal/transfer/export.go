@@ -35,7 +35,7 @@ func (s *Export) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/definitions /api/definitions/{vhost} /api/all-configuration", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.exportDefinitions, Query: "download exact", Response: DefinitionsJSON{},
+			Cost: api.Total, Handler: s.exportDefinitions, Query: "download exact", Response: DefinitionsJSON{},
 		},
 	}
 }

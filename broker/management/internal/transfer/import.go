@@ -38,12 +38,12 @@ func (s *Import) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "POST /api/definitions /api/all-configuration", Tag: api.Administrator,
-			Handler: s.importDefinitions, Query: importing,
+			Cost: api.Result, Handler: s.importDefinitions, Query: importing,
 			Body: "users:array vhosts:array permissions:array topic_permissions:array global_parameters:array " + definitionsBody,
 		},
 		{
 			Match: "POST /api/definitions/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.importDefinitions, Query: importing, Body: definitionsBody,
+			Cost: api.Result, Handler: s.importDefinitions, Query: importing, Body: definitionsBody,
 		},
 	}
 }

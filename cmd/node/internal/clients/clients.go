@@ -59,14 +59,22 @@ func (c *Clients) Close(name, reason string) bool {
 }
 
 // UserChannels counts the channels of a user.
-func (c *Clients) UserChannels(user string) (channels int) {
-	for _, i := range c.List("") {
-		if i.User == user {
-			channels += i.Channels
-		}
+func (c *Clients) UserChannels(user string) int {
+	if l := c.Broker.Load(); l != nil {
+		return l.UserChannels(user)
 	}
-	return channels
+	return 0
 }
+
+// Listing implements management.ClientLister.
+func (c *Clients) Listing() core.Listing {
+	if l := c.Broker.Load(); l != nil {
+		return l.Listing()
+	}
+	return core.Listing{}
+}
+
+var _ management.ClientLister = (*Clients)(nil)
 
 // Open implements management.Dialer. It fails until the node serves clients.
 func (c *Clients) Open(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error) {
@@ -162,7 +170,8 @@ func (c *Clients) Consumers(vhost string) (list []management.Consumer) {
 
 // ConnectionMetrics returns the metrics of each connection.
 func (c *Clients) ConnectionMetrics() (list []metrics.Connection) {
-	for _, i := range c.List("") {
+	for listed := range c.Listing().Connections() {
+		i := listed.Describe()
 		list = append(list, metrics.Connection{Name: i.Name, VHost: i.VHost, Reads: i.Reads, Writes: i.Writes, Channels: i.Channels})
 	}
 	return list
@@ -174,7 +183,9 @@ func (c *Clients) ChannelMetrics() (list []metrics.Channel) {
 	if l == nil {
 		return nil
 	}
-	for _, i := range l.Channels("") {
+	list = make([]metrics.Channel, 0, l.OpenChannels())
+	for listed := range l.Listing().Channels() {
+		i := listed.Describe()
 		list = append(list, metrics.Channel{
 			Name: i.Name(), VHost: i.Connection.VHost, Consumers: i.Consumers, Unacked: i.Unacked, Unconfirmed: i.Unconfirmed,
 			Uncommitted: i.Uncommitted, UncommittedAcks: i.UncommittedAcks, Prefetch: i.Prefetch, SharedPrefetch: i.SharedLimit, Events: i.Messages,

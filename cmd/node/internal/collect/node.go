@@ -110,6 +110,11 @@ func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 	}
 	led := n.Engines.Led()
 	n.Meta.View(func(t *topology.Topology) {
+		count := t.CountAt(n.View.Self().Node)
+		for _, group := range led {
+			count += t.CountIn(group)
+		}
+		list = make([]metrics.Queue, 0, count)
 		add(t.QueuesAt(n.View.Self().Node))
 		for _, group := range led {
 			add(t.QueuesIn(group))

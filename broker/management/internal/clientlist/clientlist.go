@@ -1,0 +1,144 @@
+// Package clientlist lists the connections, channels or consumers of all nodes without collecting them in one place.
+//
+// A listing takes two steps. First, each node selects, filters and sorts its own objects, and returns the keys of those that can be on the
+// requested page. The node that serves the request merges the keys. It then asks for the descriptions, one batch at a time. A node that has
+// selected only a few objects describes them in the first step.
+//
+// A node of release 0.4.0 or earlier ignores the selection, and describes all its objects. The requesting node then selects among those.
+package clientlist
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/gob"
+	"iter"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Describe is the query of the second step. Request.Name is the Kind.Query of the objects.
+const Describe nodequery.Kind = "listed clients"
+
+// Key identifies an object on its node. Lists are sorted by its fields, unless a request names a column.
+type Key struct {
+	VHost, Queue string // consumers only
+	Connection   string
+	Channel      uint16
+	Tag          string // consumers only
+}
+
+func (a *Key) compare(b *Key) int {
+	return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Connection, b.Connection),
+		cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.Tag, b.Tag))
+}
+
+// Item is an object that has not been described yet. It is valid only during the step of the iteration that yields it.
+type Item[T any] struct {
+	Key      Key
+	Client   Client
+	Describe func() T
+}
+
+// Client has the properties of an object's connection that a Scope can select.
+type Client struct{ VHost, User, Protocol string }
+
+// Scope selects objects. An empty field selects all.
+type Scope struct {
+	VHost, Protocol string
+	Users           []string
+	Connections     []string // sorted
+	Channel         uint16
+	// Queue and QueueID both name the queue whose consumers are selected. VHost must then be set.
+	Queue   string
+	QueueID queue.ID
+}
+
+// Admits reports whether the scope may select objects of a client.
+func (s *Scope) Admits(c Client) bool {
+	return (s.VHost == "" || s.VHost == c.VHost) && (s.Protocol == "" || s.Protocol == c.Protocol) && (len(s.Users) == 0 || slices.Contains(s.Users, c.User))
+}
+
+// Narrow reports whether a node can find the objects without visiting all its clients.
+func (s *Scope) Narrow() bool { return len(s.Connections) > 0 || s.QueueID != 0 }
+
+func (s *Scope) selects(k *Key, c Client) bool {
+	_, named := slices.BinarySearch(s.Connections, k.Connection)
+	return s.Admits(c) && (named || len(s.Connections) == 0) && (s.Channel == 0 || s.Channel == k.Channel) && (s.Queue == "" || s.Queue == k.Queue)
+}
+
+// Source visits this node's objects. It may visit more than the scope selects.
+type Source[T any] func(*Scope) iter.Seq[Item[T]]
+
+// Kind describes connections, channels or consumers.
+type Kind[T any] struct {
+	Query    nodequery.Kind
+	Identify func(*T) (Key, Client)
+	// Names returns the texts that the "name" query parameter searches.
+	Names func(*T) []string
+	// NameOf replaces Names if the field "name" is the only such text. Filtering and sorting by name then describe nothing.
+	NameOf func(Key) string
+}
+
+// Items visits objects that are already described.
+func (k *Kind[T]) Items(list []T) iter.Seq[Item[T]] {
+	return func(yield func(Item[T]) bool) {
+		for i := range list {
+			key, client := k.Identify(&list[i])
+			if !yield(Item[T]{key, client, func() T { return list[i] }}) {
+				return
+			}
+		}
+	}
+}
+
+// The following types are sent between nodes with gob, so their fields must keep their names and types.
+
+// selection is the Value of a request.
+type selection struct {
+	Scope   Scope
+	Filter  string
+	Regex   bool
+	Sort    string
+	Reverse bool
+	Limit   int   // the number of entries to return; 0 for all
+	Keys    []Key // for Describe
+}
+
+// part is a node's response. It is the first element of Response.JSON, after the byte partMark. The other elements are the descriptions of
+// the entries, either all or none. A node with nothing in the scope returns no element.
+type part struct {
+	Total, Filtered int
+	Entries         []entry
+}
+
+// partMark tells a part from the JSON object with which an older node begins.
+const partMark = 0
+
+type entry struct {
+	Key  Key
+	Sort api.SortKey
+}
+
+// compare orders the entries as the selection requests.
+func (s *selection) compare(a, b *entry) int {
+	if s.Reverse {
+		a, b = b, a
+	}
+	if order := a.Sort.Compare(b.Sort); order != 0 {
+		return order
+	}
+	return a.Key.compare(&b.Key)
+}
+
+func encode(prefix []byte, v any) []byte {
+	b := bytes.NewBuffer(prefix)
+	if err := gob.NewEncoder(b).Encode(v); err != nil {
+		panic("clientlist: " + err.Error()) // encoding fails only for a type that gob does not support
+	}
+	return b.Bytes()
+}
+
+func decode(raw []byte, v any) error { return gob.NewDecoder(bytes.NewReader(raw)).Decode(v) }
