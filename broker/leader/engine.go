@@ -32,6 +32,7 @@ type Engine struct {
 	edges      map[EdgeID]*attachment
 	dirty      map[queue.ID]struct{} // queues scheduled for processing
 	processing map[queue.ID]struct{} // the queues that e.work is processing, taken from dirty; empty outside e.work
+	unfinished []*queueRuntime       // the queues that have called Continue, in the order of their turns
 	resigning  bool                  // a leadership transfer is in progress, so nothing is delivered
 	takeover
 	settings  settingsCheck
@@ -130,6 +131,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		}
 		// Handle applied entries before requests, so that a request sees the effects of all earlier commits.
 		posted, touched := e.loop.Take()
+		e.trackerEnv.RefillSteps()
 		e.writes.count(e.log, e.cfg.VHosts, touched)
 		for _, id := range touched {
 			e.touched(id)
@@ -147,19 +149,15 @@ func (e *Engine) Run(ctx context.Context) error {
 // a command that raises the queue's delivery mark.
 func (e *Engine) work() {
 	if e.serving {
-		e.dirty, e.processing = e.processing, e.dirty
-		for id := range e.processing {
-			if q := e.queues[id]; q != nil {
-				q.serve()
-			}
-		}
-		clear(e.processing)
+		waiting := len(e.unfinished)
+		e.serveScheduled()
+		e.serveUnfinished(waiting)
 	}
 	if !e.resigning {
 		e.releaser.ReleaseDue()
 	}
 	e.flushControl()
-	if e.serving && len(e.dirty) > 0 { // another pass is needed
+	if e.serving && len(e.dirty)+len(e.unfinished) > 0 { // another pass is needed
 		e.loop.Wake()
 	}
 }

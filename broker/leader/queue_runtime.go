@@ -30,6 +30,7 @@ type queueRuntime struct {
 	timer        loop.Timer   // schedules the queue when its next deadline is due
 	partlyLoaded uint64       // see schedule.PartlyLoaded
 	events       *stats.Tally // nil until the first event
+	unfinished   bool         // the queue is in Engine.unfinished
 	statsDirty   bool         // the queue is in lengths.touched
 }
 
@@ -89,7 +90,7 @@ func (q *queueRuntime) refresh() (exists bool) {
 // upToDate processes q now if it is scheduled, so that a request does not see messages that should already have expired or been dropped.
 // A removal of very many messages takes several passes, and upToDate does not wait for the later ones.
 func (q *queueRuntime) upToDate() {
-	if _, ok := q.e.dirty[q.id]; ok && q.e.serving {
+	if _, ok := q.e.dirty[q.id]; (ok || q.unfinished) && q.e.serving {
 		delete(q.e.dirty, q.id)
 		q.serve()
 	}
@@ -102,6 +103,7 @@ func (q *queueRuntime) serve() {
 	if e.cfg.Frozen {
 		return
 	}
+	q.msgs.BeginPass()
 	q.applyPostponed()
 	dispatched := false
 	switch {

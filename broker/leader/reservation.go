@@ -194,7 +194,7 @@ func (q *queueRuntime) reviewReservations() {
 	}
 	now := time.Now()
 	_, scheduled := q.e.dirty[q.id]
-	unfinished := scheduled || q.msgs.Stalled || q.dispatch.AwaitsEdge()
+	unfinished := scheduled || q.unfinished || q.msgs.Stalled || q.dispatch.AwaitsEdge()
 	for _, r := range q.reservations {
 		s := r.s
 		switch {

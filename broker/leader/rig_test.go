@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -202,6 +203,8 @@ func withPriority(body string, priority uint8) queue.Message {
 func (r *rig) start(cfg leader.Config) {
 	switch log := cfg.Log.(type) {
 	case *slowLog:
+		log.Log = r.log
+	case *stepLog:
 		log.Log = r.log
 	case *heldLog:
 		log.Log = r.log
@@ -401,6 +404,33 @@ func (l *slowLog) hold(on bool) {
 		answer()
 	}
 	l.waiting = nil
+}
+
+// stepLog records the most messages that the engine has removed or requeued with one log entry.
+type stepLog struct {
+	slowLog
+	most atomic.Uint64
+}
+
+func (l *stepLog) Propose(batch []byte, done func([]queue.Result, error)) {
+	commands, _ := queue.Decode(batch) // a batch that is not a list of commands settles nothing
+	var sum uint64
+	for _, c := range commands {
+		var ranges []queue.Range
+		switch c := c.(type) {
+		case queue.Settle:
+			ranges = c.Ranges
+		case queue.Requeue:
+			ranges = c.Ranges
+		case queue.Interrupt:
+			ranges = c.Ranges
+		}
+		for _, r := range ranges {
+			sum += r.Last - r.First + 1
+		}
+	}
+	l.most.Store(max(l.most.Load(), sum))
+	l.slowLog.Propose(batch, done)
 }
 
 func never() bool { return false }

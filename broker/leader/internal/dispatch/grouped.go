@@ -31,9 +31,10 @@ type grouped struct {
 	scratch []byte
 
 	cursor   uint64
-	horizon  uint64 // with priorities, scan up to this sequence number before choosing, since a later message may rank higher
-	dropping int    // number of uncommitted expirations and drops; see awaitsCommit
-	starving bool   // in the last pass, a consumer had credit but no message was available to it
+	horizon  uint64    // with priorities, scan up to this sequence number before choosing, since a later message may rank higher
+	dropping int       // number of uncommitted expirations and drops; see awaitsCommit
+	warned   time.Time // when warnOfRankedKeys last logged
+	starving bool      // in the last pass, a consumer had credit but no message was available to it
 
 	// These fields are valid during one pass.
 	budget scanBudget

@@ -9,8 +9,11 @@ import (
 )
 
 const (
-	// rankedKeys limits the unowned keys collected while scanning ahead for the highest-priority message, because each key costs memory.
+	// rankedKeys limits the unowned keys collected while scanning ahead for the highest-priority message. A message may overtake only if
+	// no earlier one has its key, so the scan must remember every key that it passes, and each costs about 250 bytes.
 	rankedKeys = 1 << 16
+	// rankedKeysWarning is the minimum time between warnings that a queue has reached rankedKeys.
+	rankedKeysWarning = 10 * time.Minute
 	// minKeyTenure is how long a consumer keeps a key before the key may be reassigned. Reassignments should be rare, because each one
 	// pauses the key until the old owner's acknowledgements have arrived and are committed.
 	minKeyTenure = 200 * time.Millisecond
@@ -100,9 +103,12 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 			q.continueScan()
 			return nil
 		}
-		if q.msgs.HasPriorities() && g.cursor < g.horizon && len(g.free) < rankedKeys {
-			g.scanNext(nil, nil, d)
-			continue
+		if q.msgs.HasPriorities() && g.cursor < g.horizon {
+			if len(g.free) < rankedKeys {
+				g.scanNext(nil, nil, d)
+				continue
+			}
+			g.warnOfRankedKeys()
 		}
 		k, o, idlest := g.firstKey(takers)
 		switch {
@@ -140,6 +146,15 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 		}
 	}
 	return nil
+}
+
+func (g *grouped) warnOfRankedKeys() {
+	if !g.warned.IsZero() && g.now.Sub(g.warned) < rankedKeysWarning {
+		return
+	}
+	g.warned = g.now
+	g.q.env.Loop.Logger.Warn("too many message groups are waiting; priorities apply only among the oldest groups until the backlog shrinks",
+		"vhost", g.q.settings.VHost, "queue", g.q.settings.Name, "limit", rankedKeys)
 }
 
 // firstKey finds the earliest waiting message that one of the takers (consumers with credit) may receive, and returns its key and

@@ -33,8 +33,7 @@ func (p plain) begin() bool {
 	if !p.q.beginDelivery(p.q.msgs.Returning()) { // deliver nothing while a requeue is uncommitted, or later messages would overtake the requeued one
 		return false
 	}
-	p.q.msgs.BeginPass()
-	return p.q.serveGets()
+	return p.q.msgs.BeginDelivery() && p.q.serveGets()
 }
 
 // pick returns the index of the next consumer with credit, or -1. The highest priority wins, and equal priorities take turns.
@@ -52,8 +51,12 @@ func (p plain) pick() int {
 // get delivers the next ready message to c.
 func (p plain) get(c *Consumer) (Delivery, outcome) {
 	q := p.q
-	it, ok := q.msgs.TakeNext()
-	if !ok || !q.reserved(it.Seq) {
+	it, result := q.msgs.TakeNext()
+	if result == tracker.Unfinished {
+		q.msgs.Stalled = true
+		return Delivery{}, tryAgain
+	}
+	if result == tracker.Empty || !q.reserved(it.Seq) {
 		return Delivery{}, empty
 	}
 	var m queue.Message

@@ -18,7 +18,8 @@ const (
 // numbers in a full block cost nothing. The zero value is an empty set.
 type Set struct {
 	blocks []block // nonempty blocks, in ascending order
-	bytes  int     // the memory use of the blocks
+	count  int
+	bytes  int // the memory use of the blocks
 }
 
 // block holds the numbers that differ only in their lowest 16 bits.
@@ -32,6 +33,9 @@ type block struct {
 
 // Empty reports whether the set has no numbers.
 func (s *Set) Empty() bool { return len(s.blocks) == 0 }
+
+// Len returns how many numbers the set has.
+func (s *Set) Len() int { return s.count }
 
 // First returns the lowest number. The set must not be empty.
 func (s *Set) First() uint64 {
@@ -54,6 +58,7 @@ func (s *Set) Add(number uint64) bool {
 	s.bytes -= b.bytes()
 	b.add(uint16(number))
 	s.bytes += b.bytes()
+	s.count += b.count - before
 	return b.count > before
 }
 
@@ -74,6 +79,9 @@ func (s *Set) removeFrom(at int, low uint16) bool {
 	b := &s.blocks[at]
 	s.bytes -= b.bytes()
 	removed := b.remove(low)
+	if removed {
+		s.count--
+	}
 	if b.count > 0 {
 		s.bytes += b.bytes()
 		return removed

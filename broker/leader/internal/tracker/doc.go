@@ -9,5 +9,7 @@
 // A message in any state but ready is called "taken". The package also removes ready messages to enforce TTLs, length limits
 // and stream retention. It does not know about consumers. Package dispatch chooses consumers and observes the state changes.
 //
+// Work that grows with a backlog is spread over several passes (steps.go).
+//
 // Nothing here is replicated or safe for concurrent use. A method with a *queue.Queue parameter needs the state's lock.
 package tracker

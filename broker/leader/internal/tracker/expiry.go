@@ -84,7 +84,7 @@ func (q *Queue) Expire(restoring bool) {
 	now := q.env.Now().UnixNano()
 	held := restoring && q.expiry.timed && (q.settings.Delays != "" || q.settings.DeadLetters)
 	for more := !q.suspended && !held; more; {
-		if q.mustAwaitCommit() {
+		if q.mustAwaitCommit() || q.mustYield() {
 			return
 		}
 		var due []queue.Item
@@ -150,6 +150,9 @@ func (q *Queue) scan(sq *queue.Queue) (more bool) {
 			l.scanned = q.next - 1
 			return false
 		}
+		if !q.step() {
+			break
+		}
 		l.scanned = it.Seq
 		if !it.Deadline.IsZero() && (!limited || it.Deadline.Before(it.At.Add(ttl))) {
 			l.own.Push(ttlEntry{it.Deadline.UnixNano(), it.Seq})
@@ -162,7 +165,7 @@ func (q *Queue) scan(sq *queue.Queue) (more bool) {
 func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.Item, bool) {
 	l := &q.expiry
 	for len(l.own) > 0 && q.over(l.own[0].seq, l.own[0].deadline, now, q.Stalled) {
-		if len(due) == expireAtOnce {
+		if len(due) == expireAtOnce || !q.step() {
 			return due, true
 		}
 		seq := l.own.Pop().seq
@@ -190,7 +193,7 @@ func (q *Queue) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_ []queu
 		switch {
 		case !q.over(it.Seq, deadline, now, q.Stalled):
 			return due, q.wait(it.Seq, deadline), false
-		case len(due) == expireAtOnce:
+		case len(due) == expireAtOnce || !q.step():
 			return due, 0, true
 		}
 		l.aged = it.Seq

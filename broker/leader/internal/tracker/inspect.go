@@ -74,7 +74,12 @@ func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, scanOnly bool) (ready, un
 	if scanOnly {
 		return ready, unacked
 	}
-	if it, ok := q.peek(sq); ok {
+	q.steps = SharedSteps // this is not part of a pass
+	it, result := q.peek(sq)
+	if result == Unfinished {
+		it, _ = sq.After(0) // no ready message is older
+	}
+	if result != Empty {
 		ready = it.At
 	}
 	return ready, unacked

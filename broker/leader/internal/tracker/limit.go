@@ -18,7 +18,9 @@ func (q *Queue) EnforceLimits() {
 	if !q.Limited() || q.settings.Overflow != queue.DropHead || q.Stalled {
 		return
 	}
-	q.admit()
+	if !q.admit() {
+		return
+	}
 	atOnce := dropAtOnce
 	if q.settings.MaxLengthBytes.Set {
 		atOnce = 1 // drop one message at a time, because its size determines whether another must be dropped
@@ -31,8 +33,8 @@ func (q *Queue) EnforceLimits() {
 					q.overflowed = true
 					return
 				}
-				it, ok := q.peek(sq)
-				if !ok {
+				it, result := q.peek(sq)
+				if result != Found || !q.step() {
 					return
 				}
 				q.take(it)
@@ -89,7 +91,9 @@ func (q *Queue) sizeIfLimited(ref queue.Ref) int {
 	if !q.settings.MaxLengthBytes.Set {
 		return control.UnknownBytes
 	}
-	return q.env.Store.BodySize(ref)
+	size := q.env.Store.BodySize(ref)
+	q.spend(readSteps + size/bytesPerStep)
+	return size
 }
 
 // readUnackedSizes reads the body sizes that are still unknown for unacknowledged messages.

@@ -27,6 +27,7 @@ type Env struct {
 	Trimmed func(id queue.ID, since uint64)
 
 	search search
+	steps  int // what is left of the shared allowance; see steps.go
 }
 
 // Host is the engine's side of one Queue.
@@ -34,6 +35,8 @@ type Host interface {
 	// Schedule and ScheduleIn request another pass over the queue.
 	Schedule()
 	ScheduleIn(time.Duration)
+	// Continue requests another pass because this one has used up its allowance of steps. The caller may hold the state's lock.
+	Continue()
 	// Count adds to the queue's statistics, and StatsChanged marks them as outdated.
 	Count(event stats.Event, n int)
 	StatsChanged()
@@ -79,6 +82,7 @@ type Queue struct {
 	suspended  bool // a removal is due, but waits until the settings are verified
 	overflowed bool // one of those removals is due to a length limit
 
+	allowance
 	readyIndex
 	deliveries
 	settlements
@@ -93,6 +97,7 @@ type Queue struct {
 func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBefore uint64) *Queue {
 	q := &Queue{env: env, host: host, id: sq.ID(), settings: settings, Mark: Mark{delivered: seenBefore, seenBefore: seenBefore}}
 	q.settled = sq.NextSeq() - 1 - sq.Messages()
+	q.passNext = sq.NextSeq()
 	q.expiry.fresh = sq.NextSeq() // existing messages get no ExpiryGrace, because no consumer was waiting for them
 	return q
 }
@@ -108,10 +113,7 @@ func (q *Queue) Observe(o Observer, outOfOrder bool) {
 // Sync catches up with the applied log entries.
 func (q *Queue) Sync(sq *queue.Queue) {
 	q.next = sq.NextSeq()
-	if ranked := q.needsPriorities(sq); ranked != q.hasPriorities || q.maxPriority != q.settings.MaxPriority {
-		q.hasPriorities = ranked
-		q.reorder(sq)
-	}
+	q.syncIndex(sq)
 	q.Mark.reserved = max(q.Mark.reserved, sq.Mark())
 	q.expiry.timed = sq.Timed()
 }

@@ -57,7 +57,6 @@ func TestHighestSeenSequenceNumberMatchesAFullScan(t *testing.T) {
 	q.hasPriorities = true
 	q.addUnacked(next+10, unackedMessage{holder: by})
 	q.hasPriorities = false
-	q.reorder(nil)
 	if got := q.highestSeen(); got != next+10 || before == got {
 		t.Errorf("after priorities went: %d, want %d", got, next+10)
 	}

@@ -1,35 +1,33 @@
 package tracker
 
 import (
-	"slices"
-
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// readyIndex orders the ready messages. Each ready message is in the heap or has a sequence number above the cursor. Without priorities,
-// the heap holds only requeued messages, so a backlog costs no memory. With priorities, Queue.admit adds every message to the heap. Heap
-// entries for messages that are no longer ready are discarded lazily.
+// readyIndex orders the ready messages. Each ready message is in the index or has a sequence number above the cursor. Without priorities,
+// the index holds only requeued messages, so a backlog costs no memory. With priorities, Queue.admit adds every message, which costs between
+// one bit and a few bytes. Entries for messages that are no longer ready are discarded lazily.
 type readyIndex struct {
 	cursor        uint64
-	heap          seqs.Heap[Key]
+	index         seqs.Set // holds Keys
 	hasPriorities bool
-	maxPriority   uint8 // the maximum priority used to compute the heap's keys
+	maxPriority   uint8 // the maximum priority used to compute the keys
 }
+
+// first returns the sequence number of the first entry. The index must not be empty.
+func (r *readyIndex) first() uint64 { return Key(r.index.First()).Seq() }
 
 // Key sorts messages in delivery order. The top byte is the inverted priority, and the low 56 bits are the sequence number.
 type Key uint64
 
 const seqBits = 56
 
-// Before reports whether k is delivered before o.
-func (k Key) Before(o Key) bool { return k < o }
-
 // Seq returns the sequence number.
 func (k Key) Seq() uint64 { return uint64(k) & (1<<seqBits - 1) }
 
-// key returns a message's position in the heap.
+// key returns a message's position in a queue with priorities.
 func (q *Queue) key(seq uint64, priority uint8) Key {
 	return Key(uint64(q.maxPriority-min(priority, q.maxPriority))<<seqBits | seq)
 }
@@ -45,104 +43,123 @@ func (q *Queue) Order(seq uint64, priority uint8) Key {
 // HasPriorities reports whether ready messages are currently ordered by priority.
 func (q *Queue) HasPriorities() bool { return q.hasPriorities }
 
-// rankedAtOnce is the maximum backlog to sort by priority when the first prioritized message arrives.
-const rankedAtOnce = 1 << 20
-
-// needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but sorting costs memory
-// and time. A quorum queue therefore sorts only from the arrival of a prioritized message until the sorted messages are gone. Sorting does
-// not start while the queue has more than rankedAtOnce messages, so such a backlog is delivered in FIFO order.
+// needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but sorting costs time. A
+// quorum queue therefore sorts only from the arrival of a prioritized message until the sorted messages are gone.
 func (q *Queue) needsPriorities(sq *queue.Queue) bool {
-	switch {
-	case q.settings.MaxPriority == 0 || !q.settings.Quorum:
+	if q.settings.MaxPriority == 0 || !q.settings.Quorum {
 		return q.settings.MaxPriority > 0
-	case q.hasPriorities:
-		return sq.Ranked() || q.unacked.Len()+len(q.heap) > 0
 	}
-	return sq.Ranked() && sq.Messages() <= rankedAtOnce
+	return sq.Ranked() || (q.hasPriorities && q.unacked.Len()+q.index.Len() > 0)
 }
 
-// reorder rebuilds the heap after priorities were turned on or off.
-func (q *Queue) reorder(sq *queue.Queue) {
-	q.maxPriority = q.settings.MaxPriority
-	old := q.heap
-	q.heap = nil
-	for _, k := range old {
-		if it, ok := sq.Lookup(k.Seq()); ok {
-			q.heap.Push(q.key(it.Seq, it.Priority))
-		}
+// SpareEntries sets when an index of ready messages is rebuilt: once it has more than two entries per message plus SpareEntries.
+const SpareEntries = 1024
+
+// syncIndex starts rebuilding the index if the order has changed, or if most entries are obsolete. Entries for messages that were purged,
+// have expired or were taken out of order might otherwise stay forever.
+func (q *Queue) syncIndex(sq *queue.Queue) {
+	ranked := q.needsPriorities(sq)
+	reordered := ranked != q.hasPriorities || (ranked && q.maxPriority != q.settings.MaxPriority)
+	q.hasPriorities, q.maxPriority = ranked, q.settings.MaxPriority
+	if n := uint64(q.index.Len()); n > 0 && (reordered || n > 2*sq.Messages()+SpareEntries) {
+		q.IndexLeaving() // the cursor passes the delivered messages again
+		q.cursor, q.index = 0, seqs.Set{}
 	}
 }
 
 // admitAtOnce is the maximum number of messages that admit scans before it unlocks the state.
 const admitAtOnce = 4096
 
-// admit moves the new messages of a priority queue into the heap.
-func (q *Queue) admit() {
+// admit moves the new messages of a priority queue into the index. It returns false if a later pass must continue.
+func (q *Queue) admit() (done bool) {
 	if !q.hasPriorities {
-		return
+		return true
 	}
-	more := true
-	for more {
-		more = false
-		q.env.Store.With(q.id, func(sq *queue.Queue) { more = !q.admitSome(sq) })
+	for !done && !q.mustYield() {
+		done = true
+		q.env.Store.With(q.id, func(sq *queue.Queue) { done = q.admitSome(sq) })
 	}
+	return done
 }
 
-// admitSome adds up to admitAtOnce new messages to the priority heap. It returns false if more messages are left.
+// admitSome adds up to admitAtOnce new messages to the index. It returns false if more messages are left.
 func (q *Queue) admitSome(sq *queue.Queue) bool {
 	for range admitAtOnce {
 		it, ok := sq.After(q.cursor)
 		if !ok {
 			return true
 		}
+		if !q.step() {
+			return false
+		}
 		if !q.Taken(it.Seq) {
-			q.heap.Push(q.key(it.Seq, it.Priority))
+			q.index.Add(uint64(q.key(it.Seq, it.Priority)))
 		}
 		q.cursor = it.Seq
 	}
 	return false
 }
 
-// BeginPass must precede the calls of TakeNext in each pass over the queue.
-func (q *Queue) BeginPass() {
-	q.admit()
+// BeginDelivery must precede the calls of TakeNext in each pass. It returns false if the order of the ready messages is not known yet,
+// because a long backlog is still being sorted or made ready. Nothing may be delivered then, and a later pass continues.
+func (q *Queue) BeginDelivery() bool {
+	if q.mustYield() || !q.admit() {
+		return false
+	}
 	q.Mark.behind = 0
-	if len(q.heap) > 0 && !q.hasPriorities {
+	if !q.hasPriorities && (!q.index.Empty() || q.cursor < q.Mark.delivered) {
 		q.Mark.behind = q.highestSeen()
 	}
+	return true
 }
+
+// Result is the result of a search for the next ready message.
+type Result uint8
+
+const (
+	// Empty means that no message is ready.
+	Empty Result = iota
+	// Found means that the search has found the next message.
+	Found
+	// Unfinished means that a later pass must continue the search.
+	Unfinished
+)
 
 // peek returns the next ready message, ordered by highest priority and then by lowest sequence number. Call take to remove the message from
 // the index.
-func (q *Queue) peek(sq *queue.Queue) (queue.Item, bool) {
-	for len(q.heap) > 0 {
-		seq := q.heap[0].Seq()
+func (q *Queue) peek(sq *queue.Queue) (queue.Item, Result) {
+	for !q.index.Empty() {
+		seq := q.first()
 		if it, ok := sq.Lookup(seq); ok && !q.Taken(seq) && !q.Postponed(&it) {
-			return it, true
+			return it, Found
 		}
-		q.heap.Pop() // obsolete entry: the message was purged, has expired, or was settled by an earlier holder
+		q.index.Take() // obsolete entry: the message was purged, has expired, or was settled by an earlier holder
+		if !q.step() {
+			return queue.Item{}, Unfinished
+		}
 	}
 	for !q.hasPriorities {
 		it, ok := sq.After(q.cursor)
 		if !ok {
-			return it, false
+			break
 		}
 		if !q.Taken(it.Seq) && !q.Postponed(&it) {
-			return it, true
+			return it, Found
 		}
 		q.cursor = it.Seq
+		if !q.step() {
+			return queue.Item{}, Unfinished
+		}
 	}
-	return queue.Item{}, false
+	return queue.Item{}, Empty
 }
 
 // take moves past the message that peek returned.
 func (q *Queue) take(it queue.Item) {
-	if len(q.heap) == 0 || q.heap[0].Seq() != it.Seq {
+	if q.index.Empty() {
 		q.cursor = it.Seq
-		return
-	}
-	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // pop duplicates too: a message that a resuming edge held keeps its heap entry, and a requeue adds another
-		q.heap.Pop()
+	} else {
+		q.index.Take()
 	}
 }
 
@@ -150,35 +167,44 @@ func (q *Queue) take(it queue.Item) {
 type search struct {
 	q       *Queue
 	it      queue.Item
-	ok      bool
+	result  Result
 	expired []queue.Item
 	run     func(*queue.Queue) // the search.in method, bound once to avoid allocations
 }
 
 // TakeNext finds the next ready message, expiring overdue messages along the way. If the delivery mark (q.Mark) covers the message,
 // TakeNext also removes it from the ready messages, and the caller must pass it to Deliver or PutBack.
-func (q *Queue) TakeNext() (queue.Item, bool) {
+func (q *Queue) TakeNext() (queue.Item, Result) {
 	f := &q.env.search
 	if f.run == nil {
 		f.run = f.in
 	}
-	f.q, f.ok, f.expired = q, false, f.expired[:0]
+	f.q, f.result, f.expired = q, Empty, f.expired[:0]
 	q.env.Store.With(q.id, f.run)
 	for i := range f.expired {
 		q.discard(control.Expired, f.expired[i])
 	}
-	return f.it, f.ok
+	return f.it, f.result
 }
 
 func (f *search) in(sq *queue.Queue) {
 	q := f.q
-	f.it, f.ok = q.peek(sq)
-	for f.ok && q.expiresNow(&f.it) {
+	f.it, f.result = q.peek(sq)
+	for f.result == Found && q.expiresNow(&f.it) {
+		if len(f.expired) == expireAtOnce {
+			q.host.Continue()
+			f.result = Unfinished
+			return
+		}
+		if q.mustAwaitCommit() || !q.step() {
+			f.result = Unfinished
+			return
+		}
 		q.take(f.it)
 		f.expired = append(f.expired, f.it)
-		f.it, f.ok = q.peek(sq)
+		f.it, f.result = q.peek(sq)
 	}
-	if f.ok && q.Mark.Covers(f.it.Seq) {
+	if f.result == Found && q.Mark.Covers(f.it.Seq) {
 		q.take(f.it)
 		q.Mark.delivered = max(q.Mark.delivered, f.it.Seq)
 	}
@@ -186,8 +212,8 @@ func (f *search) in(sq *queue.Queue) {
 
 // PutBack makes a message ready again.
 func (q *Queue) PutBack(seq uint64, priority uint8) {
-	if seq <= q.cursor { // a message above the cursor needs no heap entry, because the cursor will reach it
-		q.heap.Push(q.key(seq, priority))
+	if seq <= q.cursor { // a message above the cursor needs no entry, because the cursor will reach it
+		q.index.Add(uint64(q.Order(seq, priority)))
 	}
 	q.observer.Ready(seq, priority)
 }
@@ -224,27 +250,19 @@ func (q *Queue) makeOneReady(seq uint64, priority uint8) {
 }
 
 // Backlog estimates the number of ready messages without locking the state.
-func (q *Queue) Backlog() uint64 { return seqs.Minus(q.next, q.cursor+1) + uint64(len(q.heap)) }
+func (q *Queue) Backlog() uint64 { return seqs.Minus(q.next, q.cursor+1) + uint64(q.index.Len()) }
 
-// SpareEntries sets when an index of ready messages is pruned: once it has more than two entries per message plus SpareEntries.
-const SpareEntries = 1024
-
-// TrimReady prunes q.heap. Entries for messages taken out of order might otherwise stay in the heap forever.
+// TrimReady removes obsolete entries from the front of the index, for dispatchers that take messages out of order.
 func (q *Queue) TrimReady() {
-	if len(q.heap) == 0 {
+	if q.index.Empty() {
 		return
 	}
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
-		obsolete := func(k Key) bool {
-			_, live := sq.Lookup(k.Seq())
-			return !live || q.Taken(k.Seq())
-		}
-		if uint64(len(q.heap)) > 2*sq.Messages()+SpareEntries {
-			slices.Sort(q.heap) // sorting keeps the heap valid, because a sorted slice is a min-heap
-			q.heap = slices.Clone(slices.DeleteFunc(slices.Compact(q.heap), obsolete))
-		}
-		for n := 0; n < admitAtOnce && len(q.heap) > 0 && obsolete(q.heap[0]); n++ {
-			q.heap.Pop()
+		for n := 0; n < admitAtOnce && !q.index.Empty(); n++ {
+			if _, live := sq.Lookup(q.first()); live && !q.Taken(q.first()) {
+				return
+			}
+			q.index.Take()
 		}
 	})
 }

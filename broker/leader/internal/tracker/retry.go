@@ -22,7 +22,7 @@ type retry struct {
 	seq uint64
 }
 
-func (r retry) Before(o retry) bool { return r.at < o.at }
+func (r retry) Before(o retry) bool { return r.at < o.at || (r.at == o.at && r.seq < o.seq) }
 
 // add delays a message until the given time.
 func (r *retries) add(seq uint64, at time.Time) {
@@ -41,9 +41,9 @@ func (r *retries) waits(seq uint64) bool {
 	return ok
 }
 
-// over removes and returns the messages whose delay has ended.
-func (r *retries) over(now time.Time) (list []queue.Range) {
-	for len(r.due) > 0 && r.due[0].at <= now.UnixNano() {
+// over removes and returns the messages whose delay has ended. It stops when step returns false.
+func (r *retries) over(now time.Time, step func() bool) (list []queue.Range) {
+	for len(r.due) > 0 && r.due[0].at <= now.UnixNano() && step() {
 		if next := r.due.Pop(); r.until[next.seq] == next.at {
 			delete(r.until, next.seq)
 			list = append(list, queue.Range{First: next.seq, Last: next.seq})
@@ -108,7 +108,7 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 
 // EndDelays makes delayed messages ready when they are due.
 func (q *Queue) EndDelays() {
-	if list := q.retries.over(q.env.Now()); list != nil {
+	if list := q.retries.over(q.env.Now(), q.step); list != nil {
 		q.makeReady(list)
 	}
 }
@@ -127,7 +127,7 @@ func (q *Queue) dropSettledRetries() {
 
 // ScheduleDelays schedules q for the time when its next delayed retry is due.
 func (q *Queue) ScheduleDelays() {
-	if due := q.retries.due; len(due) > 0 {
+	if due := q.retries.due; len(due) > 0 && !q.mustYield() {
 		q.host.ScheduleIn(q.until(time.Unix(0, due[0].at)))
 	}
 }

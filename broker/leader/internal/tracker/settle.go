@@ -24,12 +24,6 @@ type settlements struct {
 // Leaving reports whether any settlement is in flight.
 func (q *Queue) Leaving() bool { return q.leaving > 0 }
 
-// removeAhead limits the uncommitted settlements beyond which expiry and length limits pause.
-const removeAhead = 64 << 10
-
-// mustAwaitCommit reports whether a long removal must pause, so that the engine can serve other queues. Committed schedules the next step.
-func (q *Queue) mustAwaitCommit() bool { return q.leaving > removeAhead }
-
 // Returning reports whether any requeue is in flight.
 func (q *Queue) Returning() bool { return q.returning > 0 }
 
@@ -156,9 +150,10 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 			q.makeReady(s.Ranges)
 		}
 		q.host.Schedule()
-	case q.hasTTL() || q.Limited() || q.Stalled: // expiry, a limit or a consumer may be waiting for this commit
+	case q.hasTTL() || q.Limited() || q.Stalled || q.awaitsCommit: // expiry, a limit or a consumer may be waiting for this commit
 		q.host.Schedule()
 	}
+	q.awaitsCommit = false
 }
 
 // IndexLeaving makes Taken return true for every message being settled. Some are normally left unrecorded for speed, so call it before

@@ -67,6 +67,7 @@ func (q *Queue) Resume() (overflowed bool) {
 // CatchUp applies the TTLs and then the length limits, so that an expired message does not push a live one out of the queue. If wanted is
 // set, a client is waiting, and the messages that arrived during the suspension keep their ExpiryGrace. See Expire for restoring.
 func (q *Queue) CatchUp(restoring, wanted bool) {
+	q.BeginPass()
 	stalled := q.Stalled
 	q.Stalled = stalled || wanted
 	q.Expire(restoring)

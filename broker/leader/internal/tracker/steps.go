@@ -1,0 +1,68 @@
+package tracker
+
+// All queues of a group share one goroutine, so work that grows with a backlog is spread over several passes. It is counted in steps.
+// A step is one message that is examined or removed without being delivered.
+const (
+	// SharedSteps is the allowance that the queues share between two calls of Env.RefillSteps. It is also the most that one pass gets.
+	SharedSteps = 64 << 10
+	// When the shared allowance is used up, a pass still gets minSteps, and stepsPerArrival for each new message. A queue's ordinary
+	// traffic therefore does not wait for the backlogs of other queues.
+	minSteps        = 16
+	stepsPerArrival = 4
+	// readSteps is charged for reading a message from the log, plus one step for every bytesPerStep of its body.
+	readSteps    = 4
+	bytesPerStep = 256
+	// removeAhead limits the uncommitted settlements beyond which a long removal pauses.
+	removeAhead = 64 << 10
+)
+
+// allowance limits the work of one pass over a queue.
+type allowance struct {
+	steps        int    // the steps that this pass has left
+	passNext     uint64 // Queue.next when this pass began
+	awaitsCommit bool   // a long removal has paused, so Committed must schedule a pass
+}
+
+// RefillSteps renews the shared allowance.
+func (e *Env) RefillSteps() { e.steps = SharedSteps }
+
+// HasSteps reports whether any of the shared allowance is left.
+func (e *Env) HasSteps() bool { return e.steps > 0 }
+
+// BeginPass sets the allowance for a pass over the queue.
+func (q *Queue) BeginPass() {
+	arrivals := int(min(q.next-q.passNext, SharedSteps))
+	q.steps, q.passNext = min(max(q.env.steps, minSteps+stepsPerArrival*arrivals), SharedSteps), q.next
+}
+
+func (q *Queue) spend(steps int) {
+	q.steps -= steps
+	q.env.steps -= steps
+}
+
+// mustYield reports whether this pass has used up its allowance. If so, it requests another pass.
+func (q *Queue) mustYield() bool {
+	if q.steps > 0 {
+		return false
+	}
+	q.host.Continue()
+	return true
+}
+
+// step takes one step from the allowance. If none is left, it requests another pass and returns false.
+func (q *Queue) step() bool {
+	if q.mustYield() {
+		return false
+	}
+	q.spend(1)
+	return true
+}
+
+// mustAwaitCommit reports whether a long removal must pause until some of it is committed. That bounds the size of its log entries.
+func (q *Queue) mustAwaitCommit() bool {
+	if q.leaving <= removeAhead {
+		return false
+	}
+	q.awaitsCommit = true
+	return true
+}

@@ -1,0 +1,233 @@
+//go:build !race || long
+
+// The race detector makes these backlogs too slow for the quick tiers.
+
+package leader_test
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// longBacklog takes several passes to scan or remove.
+const longBacklog = 200_000
+
+// fill publishes n copies of m. n must be a multiple of 1000.
+func (r *rig) fill(id queue.ID, n int, m queue.Message) {
+	batch := slices.Repeat([]queue.Message{m}, 1000)
+	for range n / 1000 {
+		r.sendTo(id, batch...)
+	}
+	synctest.Wait()
+}
+
+func liveHeap() int64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+var quorum = queue.Settings{Quorum: true, MaxPriority: 31, DefaultPriority: 4}
+
+func TestPrioritiesAreStrictBehindALongBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const backlog = 1_100_000
+		r := newQueue(t, quorum)
+		r.send(withPriority("low", 1))
+		r.fill(q1, backlog, plain("bulk"))
+		r.send(withPriority("high", 5), withPriority("urgent", 9))
+		before := liveHeap()
+		_, o := r.connect("a", leader.Get{Sub: 1, Queue: q1, NoAck: true})
+		want(t, "a get", o.take(), fmt.Sprint("1:got true urgent left ", backlog+2))
+		if used := liveHeap() - before; used > 2*backlog {
+			t.Errorf("sorting takes %d bytes for %d messages", used, backlog)
+		}
+		r.changeLeader(resumes)
+		_, o = r.connect("a", subscription(1, consumer(2)))
+		want(t, "at the next leader", o.take(), "1:subscribed <nil>", "1:high*", "1:bulk*")
+	})
+}
+
+// Sorting starts with a rescan if requeued messages are waiting. The rescan must not revive a message whose acknowledgement is uncommitted.
+func TestSortingStartsWhileASettlementIsUncommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := new(heldLog)
+		g := newEdgeRig(t, log, quorum)
+		g.publish("1", "2", "3")
+		g.consume(1, 3)
+		g.deliveries()
+		g.answer(1, leader.Requeue, 2)
+		log.holding.Store(true)
+		g.answer(1, leader.Ack, 1)
+		log.holding.Store(false)
+		g.send(withPriority("4", 9))
+		g.do(leader.Credit{Sub: 1, Messages: 5})
+		g.expect("only the ready messages", "1:4 1:2*")
+		log.release()
+		g.expect("after the commit", "")
+	})
+}
+
+// A quorum queue that does not sort orders its requeued messages by age, however they have returned.
+func TestRequeuedAndUnseenMessagesKeepTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, quorum)
+		g.publish("1", "2")
+		g.consume(1, 2)
+		g.deliveries()
+		g.answer(1, leader.Unseen, 2)
+		g.answer(1, leader.Requeue, 1)
+		g.do(leader.Credit{Sub: 1, Messages: 2})
+		g.expect("oldest first", "1:1* 1:2")
+	})
+}
+
+// countSteps replaces the engine with one whose log entries are measured.
+func (r *rig) countSteps() *stepLog {
+	synctest.Wait()
+	r.end()
+	log := new(stepLog)
+	r.start(leader.Config{Log: log})
+	return log
+}
+
+func (l *stepLog) wantSteps(t *testing.T) {
+	t.Helper()
+	synctest.Wait()
+	if most := l.most.Load(); most == 0 || most > 2*tracker.SharedSteps+1000 {
+		t.Errorf("one log entry changed %d messages", most)
+	}
+}
+
+func TestExpiredBacklogIsRemovedInStepsWhileAConsumerWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{})
+		log := g.countSteps()
+		g.fill(q1, longBacklog, plain("old"))
+		time.Sleep(time.Hour)
+		g.publish("new")
+		g.configure(queue.Settings{Paused: true})
+		g.at, g.out = g.connect("a", subscription(1, consumer(1)))
+		g.configure(queue.Settings{MessageTTL: limit(60_000)})
+		g.expect("the first message that has not expired", "1:new")
+		g.wantMessages(1)
+		log.wantSteps(t)
+	})
+}
+
+// A new leader finds many queues over their limits at once. Together, they get no more steps at a time than one of them would.
+func TestManyBacklogsAreDroppedInSharedSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const queues = 50
+		r := newQueue(t, queue.Settings{})
+		var capped []queue.Command
+		for id := queue.ID(2); id < 2+queues; id++ {
+			r.fill(id, 8000, plain("x"))
+			capped = append(capped, queue.Configure{Queue: id, Settings: queue.Settings{Name: fmt.Sprint(id), MaxLength: limit(1)}})
+		}
+		log := r.countSteps()
+		log.hold(true)
+		r.log.Propose(queue.EncodeCommands(capped...), func(_ []queue.Result, err error) { must(t, err) })
+		log.wantSteps(t)
+		log.hold(false)
+		synctest.Wait()
+		if left := r.engine.Totals().Ready; left != queues {
+			t.Errorf("%d messages are left in %d queues", left, queues)
+		}
+	})
+}
+
+// Every dropped message is dead-lettered, even if the leader changes between two steps.
+func TestLongBacklogIsDeadLetteredInSteps(t *testing.T) {
+	for name, failover := range map[string]bool{"one leader": false, "leader change": true} {
+		subtest(t, name, func(t *testing.T) {
+			const backlog, kept = 150_000, 7
+			r := newQueue(t, queue.Settings{})
+			batch := make([]string, 1000)
+			for first := 0; first < backlog; first += len(batch) {
+				for i := range batch {
+					batch[i] = fmt.Sprint(first + i)
+				}
+				r.publish(batch...)
+			}
+			log := r.countSteps()
+			log.hold(true)
+			s := overflowingAt(kept)
+			s.VHost, s.Name = "/", "q1"
+			r.log.Propose(queue.EncodeCommands(queue.Configure{Queue: q1, Settings: s}), func(_ []queue.Result, err error) { must(t, err) })
+			log.wantSteps(t)
+			if left := r.messages(); left == backlog || left == kept {
+				t.Fatalf("%d messages are left before the first commit is reported", left)
+			}
+			if failover {
+				r.changeLeader(resumes)
+			} else {
+				log.hold(false)
+			}
+			r.wantMessages(kept)
+			r.wantDeadLetters(0)
+			next := 0
+			for _, got := range r.router.take() {
+				var n int
+				_, err := fmt.Sscanf(got, "q1:%d maxlen", &n)
+				must(t, err)
+				if n > next || (n < next && !failover) { // a new leader resends the pending dead letters
+					t.Fatalf("message %d was dead-lettered in place of %d", n, next)
+				}
+				next = max(next, n+1)
+			}
+			if next != backlog-kept {
+				t.Errorf("%d messages were dead-lettered, want %d", next, backlog-kept)
+			}
+		})
+	}
+}
+
+// A length limit drops the message that is next in delivery order, so it must wait until the backlog is sorted.
+func TestLimitWaitsUntilALongBacklogIsSorted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, quorum)
+		r.fill(q1, longBacklog, plain("bulk"))
+		r.send(withPriority("urgent", 9))
+		s := quorum
+		s.DeadLetters, s.MaxLength = true, limit(longBacklog)
+		r.configure(s)
+		want(t, "dropped", r.router.take(), "q1:urgent maxlen")
+	})
+}
+
+func TestMessageGroupsWarnWhenPrioritiesCannotLookFurther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged bytes.Buffer
+		s := quorum
+		s.GroupKey = "header:key"
+		r := newRig(t, leader.Config{Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+		r.configure(s)
+		r.fill(q1, 65_000, plain("bulk"))
+		r.send(withPriority("urgent", 9))
+		at, o := r.connect("a", subscription(1, consumer(1)))
+		want(t, "within the limit", o.take(), "1:subscribed <nil>", "1:urgent")
+		if logged.Len() > 0 {
+			t.Fatalf("within the limit: %s", &logged)
+		}
+		r.fill(q1, 1000, plain("bulk"))
+		r.send(withPriority("urgent", 9))
+		request(t, at, leader.Credit{Sub: 1, Messages: 2})
+		want(t, "beyond the limit", o.take(), "1:bulk", "1:bulk")
+		if strings.Count(logged.String(), "too many message groups") != 1 {
+			t.Errorf("want one warning, got %q", &logged)
+		}
+	})
+}
