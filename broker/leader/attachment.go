@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
@@ -119,8 +118,7 @@ func (e *Engine) do(at *attachment, r Request) {
 		e.settle(at, r)
 	case Credit:
 		if s := at.subs[r.Sub]; s != nil {
-			s.Messages += r.Messages
-			s.Bytes += r.Bytes
+			s.AddCredit(r.Messages, r.Bytes)
 			s.q.Schedule()
 		}
 	case Drain:
@@ -199,7 +197,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	case r.Consumer.Browse:
 		return at.addBrowser(r.Sub, q, r.Consumer)
 	case r.Consumer.Exclusive && q.settings.SingleActive,
-		q.dispatch.Find(func(c *dispatch.Consumer) bool { return c.Exclusive || r.Consumer.Exclusive }) != nil:
+		r.Consumer.Exclusive && q.dispatch.Consumers() > 0, q.dispatch.HasExclusive():
 		return nil, ErrExclusive
 	case r.Consumer.Filter != "" && q.dispatch.Traits().RefusesFilters:
 		return nil, ErrFilterWithGroups

@@ -149,6 +149,46 @@ func benchGroups(b *testing.B, key queue.GroupKey) {
 	}
 }
 
+// BenchmarkConsumers sends messages to many consumers with a prefetch count of 1. One operation is one message.
+func BenchmarkConsumers(b *testing.B) {
+	for _, kind := range []string{"plain", "grouped", "filtered"} {
+		for _, consumers := range []int{4, 400, 4000} {
+			b.Run(fmt.Sprint(kind, "/", consumers), func(b *testing.B) { benchConsumers(b, kind, consumers) })
+		}
+	}
+}
+
+func benchConsumers(b *testing.B, kind string, consumers int) {
+	const batch = 100
+	settings, c := queue.Settings{}, consumer(1)
+	switch kind {
+	case "grouped":
+		settings.GroupKey = "header:key"
+	case "filtered":
+		c.Filter = "color = 'r'"
+	}
+	s := &scatteredSink{sink{done: make(chan struct{})}}
+	engine, at := startBench(b, settings, s)
+	s.at = at
+	for sub := range uint64(consumers) {
+		must(b, at.Request(subscription(sub+1, c)))
+	}
+	_, err := engine.Counts(b.Context(), q1)
+	must(b, err)
+	m := withHeaders(b, "body", wire.Table{"color": "r"})
+	b.ReportAllocs()
+	b.ResetTimer()
+	for n := 0; n < b.N; n += batch {
+		s.left = batch
+		var batched queue.Builder
+		for range batch {
+			batched.Add([]queue.ID{q1}, &m)
+		}
+		engine.Publish(batched.Seal(queue.Session{Incarnation: 1, Epoch: 1}, uint64(n/batch+1)), func(queue.Result, error) {})
+		<-s.done
+	}
+}
+
 // counter is a consumer that counts deliveries and never settles them.
 type counter struct{ got chan int }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -47,8 +46,8 @@ func hasDemand(q *queueRuntime) bool {
 	if q == nil || q.settings.Paused {
 		return false
 	}
-	waiting := q.dispatch.Find(func(c *dispatch.Consumer) bool { return c.Priority >= 0 && c.HasCredit() })
-	return waiting != nil && q.msgs.ReadyCount() == 0
+	waiting := q.dispatch.Next()
+	return waiting != nil && waiting.Priority >= 0 && q.msgs.ReadyCount() == 0
 }
 
 // reportDemand wakes the AwaitDemand callers if q's demand for federated messages has changed. It does nothing while deliveries wait for

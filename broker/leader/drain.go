@@ -75,7 +75,7 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	if !s.Active || !s.at.attached {
 		return true
 	}
-	receiving := s.Bytes > 0 && s.Memory != dispatch.MemoryShort
+	receiving := s.Bytes > 0 && s.Memory() != dispatch.MemoryShort
 	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || receiving) { // a keepCredit drain also ends when the consumer lacks byte credit or memory
 		return false
 	}

@@ -94,7 +94,7 @@ func (s *sub) Admit(seq uint64, cost int64) bool {
 	switch {
 	case !m.limited:
 		return true
-	case s.Memory != dispatch.MemoryReady:
+	case s.Memory() != dispatch.MemoryReady:
 		return false
 	case m.sent+cost <= m.window.Received+m.window.Bytes, s.reservation != nil && cost <= s.reservation.left:
 		return true
@@ -110,7 +110,8 @@ func (s *sub) Admit(seq uint64, cost int64) bool {
 		cost += propertiesAllowance
 	}
 	s.reservation = s.replaceReservation(cost, max(cost, min(messages*cost, reservationBatch)))
-	s.Memory, s.reservation.seq = dispatch.MemoryRequested, seq
+	s.reservation.seq = seq
+	s.SetMemory(dispatch.MemoryRequested)
 	s.q.reservations = append(s.q.reservations, s.reservation)
 	return false
 }
@@ -173,7 +174,8 @@ func (s *sub) replaceReservation(least, most int64) *reservation {
 func (s *sub) endReservation() {
 	if s.reservation != nil {
 		s.replaceReservation(0, 0).send()
-		s.reservation, s.Memory = nil, dispatch.MemoryReady
+		s.reservation = nil
+		s.SetMemory(dispatch.MemoryReady)
 	}
 }
 
@@ -199,9 +201,9 @@ func (q *queueRuntime) reviewReservations() {
 		s := r.s
 		switch {
 		case s.reservation != r:
-		case s.Memory == dispatch.MemoryRequested:
+		case s.Memory() == dispatch.MemoryRequested:
 			r.awaitResponse(now)
-		case s.Memory == dispatch.MemoryShort:
+		case s.Memory() == dispatch.MemoryShort:
 			r.withdrawIfObsolete(now)
 		case unfinished && r.left >= r.Least && now.Before(r.deadline):
 			q.ScheduleBy(r.deadline)
@@ -237,7 +239,8 @@ func (r *reservation) awaitResponse(now time.Time) {
 		s.q.ScheduleBy(r.deadline)
 		return
 	}
-	s.at.memory.overdue, s.Memory = true, dispatch.MemoryShort
+	s.at.memory.overdue = true
+	s.SetMemory(dispatch.MemoryShort)
 	s.q.Schedule()
 }
 
@@ -255,14 +258,15 @@ func (e *Engine) reserved(at *attachment, response Reserved) {
 		return
 	}
 	s := r.s
-	s.Memory = dispatch.MemoryShort
+	s.SetMemory(dispatch.MemoryShort)
 	s.q.Schedule()
 	if response.Bytes == 0 {
 		return
 	}
 	grant := func() {
 		if s.reservation == r {
-			s.Memory, r.left, r.deadline = dispatch.MemoryReady, response.Bytes, time.Now().Add(reservationTimeout)
+			r.left, r.deadline = response.Bytes, time.Now().Add(reservationTimeout)
+			s.SetMemory(dispatch.MemoryReady)
 			s.q.Schedule()
 		}
 	}

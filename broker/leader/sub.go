@@ -180,9 +180,9 @@ func (s *sub) deliver(event Event) {
 // sendDeferred sends deliveries that were waiting for a commit. Deliveries that need an ack are sent only if the Raft lease is still valid,
 // because it may have expired since the commit, for example during a process pause.
 func (s *sub) sendDeferred(event Event) {
-	withheld := s.Withheld
+	withheld := s.Withheld()
 	s.deferred--
-	s.Withheld = withheld && s.deferred > 0
+	s.SetWithheld(withheld && s.deferred > 0)
 	if len(s.q.drains) > 0 {
 		s.q.Schedule()
 	}
@@ -200,7 +200,7 @@ func (s *sub) sendDeferred(event Event) {
 	switch event := event.(type) {
 	case Deliveries:
 		s.withhold(event.List)
-		s.Withheld = s.q.dispatch.Traits().StrictOrder && s.deferred > 0
+		s.SetWithheld(s.q.dispatch.Traits().StrictOrder && s.deferred > 0)
 	case Got:
 		s.takeBack(event.Delivery.Seq)
 		s.q.dispatch.RetryGet(&s.Consumer)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -115,7 +114,7 @@ func (e *Engine) Removal(ctx context.Context, id queue.ID) (Removal, error) {
 				return
 			}
 			removal := Removal{Pending: q.deleting(), Abandoned: q.hadConsumer}
-			if c := q.dispatch.Find((*dispatch.Consumer).Attached); c != nil {
+			if c := q.dispatch.Connected(); c != nil {
 				removal.Abandoned, removal.Consumer = false, EdgeID(c.Edge)
 			}
 			done(removal, nil)

@@ -57,16 +57,20 @@ type Consumer struct {
 	StreamFilter             *filter.Stream
 	Start                    func(*queue.Queue) uint64 // finds where a stream consumer or browser starts; nil if the client requested no position
 
+	// The engine may lower the credit directly, but must use AddCredit to raise it.
 	Counted  bool  // deliveries are limited by message credit
 	Messages int   // message credit
 	Bytes    int64 // byte credit
 	Active   bool  // false if the consumer gets no new deliveries and only holds unacknowledged messages
-	Withheld bool  // a delivery went unsent because the Raft lease was lost; with StrictOrder, later ones must not be sent either
 
 	GetDeadline time.Time // how long a basic.get may wait for its turn under the delivery rate
 
-	Memory MemoryState
-	space  []byte // the unused part of the block that messages are copied into during a pass; see Queue.unpin
+	withheld bool // see SetWithheld
+	memory   MemoryState
+	space    []byte // the unused part of the block that messages are copied into during a pass; see Queue.unpin
+
+	queue *Queue // set while the consumer is in that queue's roster
+	rosterNode
 
 	standby bool  // the consumer is waiting to become the single active consumer
 	inRound bool  // the consumer is in Env.round
@@ -84,7 +88,40 @@ func (c *Consumer) Standby() bool { return c.standby }
 // HasCredit reports whether c can take a message now. It is false while c's edge is disconnected, because no-ack messages sent to that edge
 // would be lost.
 func (c *Consumer) HasCredit() bool {
-	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted) && !c.Full() && c.Memory != MemoryShort
+	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted) && !c.Full() && c.memory != MemoryShort
+}
+
+// Wake must be called whenever HasCredit may have become true. Otherwise the queue would not choose c again.
+func (c *Consumer) Wake() {
+	if q := c.queue; q != nil && c.HasCredit() {
+		q.consumers.set(c, taking, true)
+		q.dispatcher.wake(c)
+	}
+}
+
+// AddCredit adds message credit and byte credit.
+func (c *Consumer) AddCredit(messages int, bytes int64) {
+	c.Messages += messages
+	c.Bytes += bytes
+	c.Wake()
+}
+
+// Memory reports whether the next delivery to c waits for memory.
+func (c *Consumer) Memory() MemoryState { return c.memory }
+
+// SetMemory changes the result of Memory.
+func (c *Consumer) SetMemory(state MemoryState) {
+	c.memory = state
+	c.Wake()
+}
+
+// Withheld returns the value of the last SetWithheld.
+func (c *Consumer) Withheld() bool { return c.withheld }
+
+// SetWithheld records whether a delivery went unsent because the Raft lease was lost. With StrictOrder, later ones must not be sent either.
+func (c *Consumer) SetWithheld(withheld bool) {
+	c.withheld = withheld
+	c.Wake()
 }
 
 // charge takes the credit for one delivery and returns its cost.
@@ -102,5 +139,5 @@ func (c *Consumer) Refund(m *queue.Message) {
 	if c.Counted {
 		c.Messages++
 	}
-	c.Bytes += Cost(m)
+	c.AddCredit(0, Cost(m))
 }

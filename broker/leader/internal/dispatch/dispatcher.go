@@ -14,6 +14,8 @@ type dispatcher interface {
 	open(c, old *Consumer) error
 	// remove removes c. If c is being resumed, successor is its replacement. Otherwise successor is nil.
 	remove(c, successor *Consumer)
+	// wake is called when c may have gained credit.
+	wake(c *Consumer)
 
 	// serve makes one pass. It responds to pending basic.get requests, then delivers to consumers with credit.
 	serve()

@@ -3,7 +3,7 @@
 // A Queue holds the consumers and one dispatcher. Only Queue.choose selects the dispatcher:
 //
 //   - plain delivers messages in queue order, round robin among the consumers of the highest priority.
-//   - filtered is like plain, but each filtered consumer has its own position in the queue.
+//   - filtered is like plain, but each filter has its own position in the queue.
 //   - grouped delivers messages with the same key in order, to one consumer at a time.
 //   - stream lets each consumer read from its own position, and removes nothing.
 //
@@ -15,5 +15,6 @@
 //
 // A dispatcher that removes messages must check the lease by calling Queue.beginDelivery. It must not deliver beyond the mark
 // (see tracker.Mark). For every delivery, Consumer.HasCredit checks the credit and Consumer.charge deducts it.
+// No pass scans the consumers. A roster finds those with credit, and Consumer.Wake tells it when one has gained credit.
 // Nothing here is safe for concurrent use.
 package dispatch

@@ -1,16 +1,11 @@
 package dispatch
 
 import (
-	"cmp"
-	"slices"
-
-	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
-	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// filtered is the dispatcher for a queue with filtered consumers. Its only state is each such consumer's scan position (see view).
+// filtered is the dispatcher for a queue with filtered consumers. Its only state is the scan position of each filter (see view).
 type filtered struct{ plain }
 
 func (filtered) traits() Traits { return Traits{outOfOrder: true} }
@@ -19,137 +14,77 @@ func (f filtered) backlog(c *Consumer) uint64 {
 	if c.view == nil {
 		return f.plain.backlog(c)
 	}
-	return seqs.Minus(f.q.msgs.Next(), c.view.cursor+1) + c.view.count
+	return seqs.Minus(f.q.msgs.Next(), c.view.cursor+1) + uint64(c.view.pending.Len())
 }
 
 func (f filtered) caughtUp(c *Consumer) bool {
 	return f.plain.caughtUp(c) && (c.view == nil || !c.view.scanning)
 }
 
-// view is a filtered consumer's own scan of a queue. Messages after the cursor are not scanned yet. Any other message was rejected by the
-// filter, is in the pending set awaiting evaluation, or was not ready when scanned and will join that set once it is ready.
-type view struct {
-	filter *filter.Filter
-
-	cursor  uint64
-	pending seqs.Set // the tracker.Key of each message that is not evaluated yet
-	count   uint64   // size of the pending set
-	ranked  bool     // the queue has priorities, so messages are sorted into the pending set before they are evaluated
-	horizon uint64   // with priorities, scan up to this sequence number before choosing a message, since a later one may rank higher
-
-	// How much more scanning and filtering this consumer may do in the current pass.
-	budget scanBudget
-	work   int
-
-	scanning bool // the last pass ended before the consumer had seen every message
-}
-
-// openView creates the view for a filtered consumer. old is the consumer that c resumes, or nil.
-func (q *Queue) openView(c, old *Consumer) error {
-	if c.Filter == "" || !c.Active {
-		return nil
-	}
-	if old != nil && old.view != nil && old.Active {
-		c.view = old.view
-		return nil
-	}
-	f, err := filter.Load(c.Filter, nil, q.env.Now)
-	if err != nil {
-		return err
-	}
-	c.view = &view{filter: f, ranked: q.msgs.HasPriorities()}
-	return nil
-}
-
-// Ready offers a requeued message to the filtered consumers whose cursors are already past it.
+// Ready offers a requeued message to the views whose cursors are already past it.
 func (f filtered) Ready(seq uint64, priority uint8) {
 	q := f.q
-	for _, c := range q.consumers {
-		if v := c.view; v != nil && c.Active && seq <= v.cursor {
-			v.add(q.msgs.Order(seq, priority))
-		}
-	}
-}
-
-func (v *view) add(k tracker.Key) {
-	if v.pending.Add(uint64(k)) {
-		v.count++
-	}
-}
-
-// checkViews restarts a filtered consumer's scan if the queue's ordering has changed, or if most of the messages waiting for its filter
-// have left the queue. Such stale entries accumulate while the consumer has no credit.
-func (f filtered) checkViews() {
-	q := f.q
-	for _, c := range q.consumers {
-		v := c.view
-		if v == nil {
-			continue
-		}
-		bloated := v.count > tracker.SpareEntries && v.count-tracker.SpareEntries > 2*q.msgs.ReadyCount()
-		if bloated || v.ranked != q.msgs.HasPriorities() {
-			*v = view{filter: v.filter, ranked: q.msgs.HasPriorities()}
+	for v := range q.views.all {
+		if v.check(q.msgs); seq <= v.cursor {
+			v.pending.Add(uint64(q.msgs.Order(seq, priority)))
 		}
 	}
 }
 
 // serve delivers round robin, like plain.serve. A consumer with no matching message is skipped for the rest of the pass.
 func (f filtered) serve() {
-	f.checkViews()
 	if !f.begin() {
 		return
 	}
 	q := f.q
 	q.msgs.TrimReady()
-	for turns := f.turns(); len(turns) > 0 && q.env.Loop.Err() == nil; {
-		priority, left := q.consumers[turns[0]].Priority, turns[:0]
-		for _, i := range turns {
-			c := q.consumers[i]
-			if c.Priority == priority {
-				if !q.limit.allowsDelivery() {
-					return
-				}
-				d, ok := f.next(c)
-				if q.awaitsEdge {
-					return
-				}
-				if !ok {
-					continue
-				}
-				q.turn = (i + 1) % len(q.consumers)
+	f.deliver()
+	for _, c := range q.env.skipped {
+		c.Wake()
+	}
+	clear(q.env.skipped)
+	q.env.skipped = q.env.skipped[:0]
+}
+
+// deliver ends when no consumer with credit is left, or when every source of messages is finished. The sources are the views, and the
+// queue itself if it has unfiltered consumers.
+func (f filtered) deliver() {
+	q, r := f.q, &f.q.consumers
+	q.views.passes++
+	sources, parts := len(q.views.all)+min(q.census.unfiltered, 1), min(len(q.views.all), r.takers)
+	start, queueFinished := r.turn(), false
+	for c := r.pick(); c != nil && sources > 0 && q.env.Loop.Err() == nil && q.limit.allowsDelivery(); {
+		finished := &queueFinished
+		if v := c.view; v != nil {
+			if v.served != q.views.passes {
+				v.beginPass(q, parts)
+			}
+			finished = &v.finished
+		}
+		if !*finished {
+			d, ok := f.next(c)
+			switch {
+			case q.awaitsEdge:
+				return
+			case ok:
+				r.advance(c)
 				if !q.enlist(c, &d) {
 					return
 				}
-			}
-			if c.HasCredit() {
-				left = append(left, i)
-			}
-		}
-		turns = left
-	}
-}
-
-// turns returns the indexes of the consumers with credit, ordered by priority and then round robin. It also splits the pass's scan budget
-// equally among filtered consumers, so that an expensive filter does not starve other consumers.
-func (f filtered) turns() []int {
-	q := f.q
-	turns := make([]int, 0, len(q.consumers))
-	for n := range q.consumers {
-		i := (q.turn + n) % len(q.consumers)
-		if c := q.consumers[i]; c.HasCredit() {
-			turns = append(turns, i)
-		}
-	}
-	for _, i := range turns {
-		if v, n := q.consumers[i].view, len(turns); v != nil {
-			v.budget, v.work = scanBudget{scanMessages/n + 1, scanBytes/n + 1}, filter.PassWork/n+1
-			if v.cursor >= v.horizon {
-				v.horizon = q.msgs.Next() - 1
+			default:
+				*finished = true
+				sources--
 			}
 		}
+		if *finished {
+			r.set(c, taking, false)
+			q.env.skipped = append(q.env.skipped, c)
+		}
+		before := c
+		if c = r.pickFrom(c.next); c != nil && c.Priority != before.Priority {
+			c = r.pickFrom(start) // each priority continues where the previous pass ended
+		}
 	}
-	slices.SortStableFunc(turns, func(a, b int) int { return cmp.Compare(q.consumers[b].Priority, q.consumers[a].Priority) })
-	return turns
 }
 
 func (f filtered) next(c *Consumer) (Delivery, bool) {
@@ -223,33 +158,11 @@ func (f filtered) sortView(v *view) bool {
 			}
 			v.cursor = it.Seq
 			if !q.msgs.Taken(it.Seq) {
-				v.add(q.msgs.Order(it.Seq, it.Priority))
+				v.pending.Add(uint64(q.msgs.Order(it.Seq, it.Priority)))
 			}
 		}
 	})
 	return v.cursor >= v.horizon
-}
-
-// peek returns the view's next message. live is false if that message has left the queue.
-func (v *view) peek(q *Queue) (it queue.Item, exists, live bool) {
-	if !v.pending.Empty() {
-		it, live = q.env.Store.Lookup(q.id, tracker.Key(v.pending.First()).Seq())
-		return it, true, live
-	}
-	if !v.ranked {
-		it, exists = q.env.Store.After(q.id, v.cursor)
-	}
-	return it, exists, exists
-}
-
-// pass moves past the message that peek returned.
-func (v *view) pass(seq uint64) {
-	if v.pending.Empty() {
-		v.cursor = seq
-		return
-	}
-	v.pending.Take()
-	v.count--
 }
 
 // deliverable reports whether a message can be delivered now. It also starts a retry delay that applies, or expires an overdue message.

@@ -34,11 +34,12 @@ type keyState struct {
 
 // keyOwner tracks the keys that one subscription owns.
 type keyOwner struct {
-	consumer *Consumer // set by grouped.taker
+	consumer *Consumer // set by grouped.taker; nil once the consumer is removed
 	keys     int
 	yielding int     // number of owned keys paused for handover to another consumer
 	ready    keyHeap // owned keys with parked messages
 	served   uint64  // value of keyTable.deliveries at the owner's last delivery
+	standing standing
 }
 
 // keyTable records which consumer owns each message group, and which of its messages wait for delivery. It does not access the log.
@@ -48,6 +49,7 @@ type keyTable struct {
 	awaited map[uint64]keyID     // blocked keys, by sequence number of the blocking message (such as a delayed retry)
 	free    keyHeap              // keys with parked messages and no owner
 	spare   []*keyState          // for reuse
+	takers  takers
 
 	busy, busyKeyless  int // number of keys with unacknowledged messages, and how many of those stand for a message without a key
 	parked             int // the number of parked messages
@@ -59,7 +61,7 @@ type keyTable struct {
 const spareKeys = 1024
 
 func newKeyTable() keyTable {
-	return keyTable{keys: make(map[keyID]*keyState), held: make(map[uint64]*keyState), awaited: make(map[uint64]keyID)}
+	return keyTable{keys: make(map[keyID]*keyState), held: make(map[uint64]*keyState), awaited: make(map[uint64]keyID), takers: newTakers()}
 }
 
 // state returns a key's state, creating it if needed. The caller must then call park or hold with it, or an unused state leaks.
@@ -105,13 +107,14 @@ func (t *keyTable) hold(k *keyState, seq uint64, o *keyOwner, now time.Time) {
 		o.keys++
 		t.countBusy(k, 1)
 	case k.owner != o:
-		k.disown()
+		t.disown(k)
 	}
 	k.held++
 	t.held[seq] = k
 	t.heldPeak = max(t.heldPeak, len(t.held))
 	t.deliveries++
 	o.served = t.deliveries
+	t.takers.changed(o)
 	t.unpark(k, seq)
 }
 
@@ -122,7 +125,7 @@ func (t *keyTable) release(seq uint64) {
 		t.held = seqs.Shrink(t.held, &t.heldPeak)
 		k.held--
 		if k.held == 0 {
-			k.disown()
+			t.disown(k)
 			t.countBusy(k, -1)
 			t.place(k)
 		}
@@ -138,7 +141,7 @@ func (t *keyTable) release(seq uint64) {
 // await blocks key k until its first waiting message, seq, becomes ready or leaves the queue.
 func (t *keyTable) await(k *keyState, seq uint64) {
 	t.awaited[seq] = k.id
-	k.unlist()
+	t.unlist(k)
 }
 
 // unparkAll forgets all parked messages.
@@ -153,7 +156,7 @@ func (t *keyTable) unparkAll() {
 
 // place puts a deliverable key in its owner's heap, or in the heap of unowned keys. It removes an unused key from the table.
 func (t *keyTable) place(k *keyState) {
-	k.unlist()
+	t.unlist(k)
 	switch {
 	case k.parked.Empty():
 		if k.held == 0 {
@@ -187,16 +190,17 @@ func (t *keyTable) countBusy(k *keyState, n int) {
 }
 
 // yield pauses the deliveries of key k to its owner, so that another consumer can take over the key.
-func (k *keyState) yield() {
+func (t *keyTable) yield(k *keyState) {
 	k.yielding = true
 	k.owner.yielding++
-	k.unlist()
+	t.unlist(k)
 }
 
-func (k *keyState) disown() {
+func (t *keyTable) disown(k *keyState) {
 	if k.owner == nil {
 		return
 	}
+	t.takers.changed(k.owner)
 	k.owner.keys--
 	if k.yielding {
 		k.owner.yielding--
@@ -204,7 +208,15 @@ func (k *keyState) disown() {
 	k.owner, k.yielding = nil, false
 }
 
-func (k *keyState) unlist() {
+// reorder corrects the delivery position of a deliverable key.
+func (t *keyTable) reorder(k *keyState, order tracker.Key) {
+	t.takers.changed(k.owner)
+	k.order = order
+	heap.Fix(k.heap, k.index)
+}
+
+func (t *keyTable) unlist(k *keyState) {
+	t.takers.changed(k.owner)
 	if k.heap != nil {
 		heap.Remove(k.heap, k.index)
 		k.heap = nil

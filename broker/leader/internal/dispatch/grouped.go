@@ -39,8 +39,7 @@ type grouped struct {
 	// These fields are valid during one pass.
 	budget scanBudget
 	now    time.Time
-	takers []*keyOwner // the consumers that have credit
-	share  int         // the average number of keys per consumer
+	share  int // the average number of keys per consumer
 
 	unreadable bool // the last call to g.next stopped at an unreadable message
 }
@@ -55,6 +54,9 @@ func newGrouped(q *Queue) *grouped {
 		if id, ok := g.readKey(&it); ok {
 			g.hold(g.state(id), it.Seq, g.owner(q.msgs.HolderOf(it.Seq)), time.Now())
 		}
+	}
+	for c := range q.consumers.all() {
+		g.wake(c)
 	}
 	return g
 }
@@ -93,11 +95,21 @@ func (g *grouped) taker(c *Consumer) *keyOwner {
 	return o
 }
 
+func (g *grouped) wake(c *Consumer) { g.takers.changed(g.taker(c)) }
+
 func (g *grouped) remove(c, successor *Consumer) {
-	if successor != nil {
-		g.owners[&successor.Holder] = g.owner(&c.Holder)
-	}
+	o := g.owner(&c.Holder)
 	delete(g.owners, &c.Holder)
+	o.consumer = nil
+	if successor != nil {
+		if unused := g.owners[&successor.Holder]; unused != nil {
+			unused.consumer = nil
+			g.takers.changed(unused)
+		}
+		g.owners[&successor.Holder], o.consumer = o, successor
+	}
+	g.takers.changed(o)
+	g.takers.update() // now, because the heaps compare consumers by their place in the roster, which c is about to leave
 }
 
 func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {

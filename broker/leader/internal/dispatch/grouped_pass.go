@@ -1,8 +1,6 @@
 package dispatch
 
 import (
-	"container/heap"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -21,7 +19,7 @@ const (
 
 func (g *grouped) serve() {
 	q := g.q
-	if q.filters > 0 {
+	if len(q.views.all) > 0 {
 		g.cancelFiltered()
 	}
 	if !q.beginDelivery(false) { // pass false: with message groups, an uncommitted requeue blocks only its own key, not the whole queue
@@ -35,47 +33,28 @@ func (g *grouped) serve() {
 	if !q.serveGets() {
 		return
 	}
-	g.findTakers()
+	g.share = g.busy / max(q.census.receiving, 1)
 	var d Delivery
-	for len(g.takers) > 0 && q.limit.allowsDelivery() {
-		o := g.next(g.takers, &d)
-		if o == nil {
+	for g.hasTakers() && q.limit.allowsDelivery() {
+		o := g.next(nil, &d)
+		if o == nil || !q.enlist(o.consumer, &d) {
 			break
-		}
-		if !q.enlist(o.consumer, &d) {
-			break
-		}
-		if !o.consumer.HasCredit() {
-			at := slices.Index(g.takers, o)
-			g.takers = slices.Delete(g.takers, at, at+1)
 		}
 	}
 	if !g.budget.spent() && !q.msgs.Stalled {
-		g.starving = len(g.takers) > 0
+		g.starving = g.hasTakers()
 	}
-	clear(g.takers)
 }
 
-// findTakers lists the consumers that have credit.
-func (g *grouped) findTakers() {
-	g.takers = g.takers[:0]
-	consumers := 0
-	for _, c := range g.q.consumers {
-		if c.Active && !c.standby {
-			consumers++
-		}
-		if c.HasCredit() && !c.Withheld {
-			g.takers = append(g.takers, g.taker(c))
-		}
-	}
-	g.share = g.busy / max(consumers, 1)
+func (g *grouped) hasTakers() bool {
+	_, idlest := g.takers.first()
+	return idlest != nil
 }
 
 // cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A consumer whose edge is disconnected
-// cannot be canceled until it resumes, so checkViews keeps its scan state from growing in the meantime.
+// cannot be canceled until it resumes.
 func (g *grouped) cancelFiltered() {
-	filtered{g.plain}.checkViews()
-	for _, c := range slices.Clone(g.q.consumers) {
+	for c := range g.q.consumers.all() {
 		if c.view != nil && c.Active && c.Attached() {
 			c.Sink.CancelFiltered()
 		}
@@ -83,7 +62,7 @@ func (g *grouped) cancelFiltered() {
 }
 
 func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
-	to := g.next([]*keyOwner{g.taker(c)}, &d)
+	to := g.next(g.taker(c), &d)
 	switch {
 	case to != nil:
 		return d, found
@@ -94,8 +73,8 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 }
 
 // next finds the first message deliverable to a taker (a consumer with credit). It stores the message in d and returns the recipient. It
-// returns nil if there is no such message or the pass must end first.
-func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
+// returns nil if there is no such message or the pass must end first. For a basic.get, getter is the only taker. Otherwise it is nil.
+func (g *grouped) next(getter *keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	g.unreadable = false
 	for q.env.Loop.Err() == nil && !g.unreadable && !q.awaitsEdge {
@@ -110,7 +89,7 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 			}
 			g.warnOfRankedKeys()
 		}
-		k, o, idlest := g.firstKey(takers)
+		k, o, idlest := g.firstKey(getter)
 		switch {
 		case k != nil:
 			it, ok := g.firstParked(k)
@@ -118,7 +97,7 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 				continue
 			}
 			if g.mustYield(k, o, idlest) {
-				k.yield()
+				g.yield(k)
 				continue
 			}
 			readable := q.reserved(it.Seq) && q.mayRead(o.consumer, &it)
@@ -140,7 +119,7 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 		case q.msgs.HasPriorities():
 			g.horizon = q.msgs.Next() - 1
 		default:
-			if o := g.scanNext(takers, idlest, d); o != nil {
+			if o := g.scanNext(getter, idlest, d); o != nil {
 				return o
 			}
 		}
@@ -159,15 +138,13 @@ func (g *grouped) warnOfRankedKeys() {
 
 // firstKey finds the earliest waiting message that one of the takers (consumers with credit) may receive, and returns its key and
 // recipient. An unowned key goes to the idlest taker, chosen by highest priority, then fewest keys, then round robin.
-func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwner) {
-	idlest = takers[0]
-	for _, o := range takers {
-		if len(o.ready) > 0 && (k == nil || o.ready[0].order < k.order) {
-			k, to = o.ready[0], o
-		}
-		if o.idlerThan(idlest) {
-			idlest = o
-		}
+func (g *grouped) firstKey(getter *keyOwner) (k *keyState, to, idlest *keyOwner) {
+	to, idlest = getter, getter
+	if getter == nil {
+		to, idlest = g.takers.first()
+	}
+	if to != nil && len(to.ready) > 0 {
+		k = to.ready[0]
 	}
 	if len(g.free) > 0 && (k == nil || g.free[0].order < k.order) {
 		k, to = g.free[0], idlest
@@ -186,8 +163,7 @@ func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 	case q.msgs.Taken(seq) || q.msgs.Postponed(&it):
 		g.await(k, seq)
 	case k.order != q.msgs.Order(seq, it.Priority):
-		k.order = q.msgs.Order(seq, it.Priority)
-		heap.Fix(k.heap, k.index)
+		g.reorder(k, q.msgs.Order(seq, it.Priority))
 		return it, false
 	case !q.msgs.ExpireIfDue(&it):
 		return it, true
@@ -197,8 +173,9 @@ func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 }
 
 // scanNext reads the message after the cursor and adds it to its key's waiting list. If one of the takers (consumers with credit) may
-// receive it right away, scanNext instead stores it in d and returns that consumer, which saves reading it again.
-func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *keyOwner {
+// receive it right away, scanNext instead stores it in d and returns that consumer, which saves reading it again. If idlest is nil, it
+// delivers nothing.
+func (g *grouped) scanNext(getter, idlest *keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	it, ok := q.env.Store.After(q.id, g.cursor)
 	if !ok {
@@ -224,7 +201,7 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 		return nil
 	}
 	k := g.state(g.keyOf(it.Seq, &d.Message))
-	if o := takerOf(k, takers, idlest); o != nil && !taken && q.msgs.Mark.Covers(it.Seq) {
+	if o := takerOf(k, getter, idlest); o != nil && !taken && q.msgs.Mark.Covers(it.Seq) {
 		yields := g.mustYield(k, o, idlest)
 		admitted := !yields && q.admit(o.consumer, &it, &d.Message)
 		if admitted {
@@ -233,7 +210,7 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 			return o
 		}
 		if yields {
-			k.yield()
+			g.yield(k)
 		}
 	}
 	g.park(k, it.Seq)
@@ -242,17 +219,14 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 }
 
 // takerOf returns which of the takers (consumers with credit) may receive a new message with key k now, or nil.
-func takerOf(k *keyState, takers []*keyOwner, idlest *keyOwner) *keyOwner {
+func takerOf(k *keyState, getter, idlest *keyOwner) *keyOwner {
 	switch {
-	case !k.parked.Empty() || k.yielding:
+	case idlest == nil || !k.parked.Empty() || k.yielding:
 		return nil
 	case k.held == 0:
 		return idlest
-	}
-	for _, o := range takers {
-		if o == k.owner {
-			return o
-		}
+	case k.owner != nil && (k.owner == getter || (getter == nil && k.owner.takes())):
+		return k.owner
 	}
 	return nil
 }
@@ -270,15 +244,4 @@ func (g *grouped) mustYield(k *keyState, o, idlest *keyOwner) bool {
 func (g *grouped) deliver(k *keyState, o *keyOwner, it *queue.Item, d *Delivery) {
 	g.hold(k, it.Seq, o, g.now)
 	g.q.deliverOutOfOrder(o.consumer, it, d)
-}
-
-// idlerThan reports whether o should get a free key before other does.
-func (o *keyOwner) idlerThan(other *keyOwner) bool {
-	switch {
-	case o.consumer.Priority != other.consumer.Priority:
-		return o.consumer.Priority > other.consumer.Priority
-	case o.keys != other.keys:
-		return o.keys < other.keys
-	}
-	return o.served < other.served
 }

@@ -36,13 +36,13 @@ func (q *Queue) runOf(it *queue.Item) *runEstimate {
 // read.
 func (q *Queue) mayRead(c *Consumer, it *queue.Item) bool {
 	size := q.runOf(it).averageBytes
-	if c.Memory == MemoryReady && (size <= LargeBytes || c.filters()) { // a filter may reject the message, so read it before reserving memory
+	if c.memory == MemoryReady && (size <= LargeBytes || c.filters()) { // a filter may reject the message, so read it before reserving memory
 		return true
 	}
 	return q.hasMemory(c, it.Seq, int64(size))
 }
 
-// admit reports whether there is memory to deliver m to c. If not, another pass runs when c.Memory changes.
+// admit reports whether there is memory to deliver m to c. If not, another pass runs when its MemoryState changes.
 func (q *Queue) admit(c *Consumer, it *queue.Item, m *queue.Message) bool {
 	if !q.hasMemory(c, it.Seq, Cost(m)) {
 		return false
@@ -72,7 +72,7 @@ func (q *Queue) unpin(c *Consumer, it *queue.Item, m *queue.Message) {
 	if c.Active && !c.filters() {
 		share = q.runOf(it).messages
 		if c.Position() == 0 {
-			share /= len(q.consumers)
+			share /= q.consumers.len
 		}
 	}
 	if !m.Pins(min(share*storedSize(m), maxSharedBytes)) {

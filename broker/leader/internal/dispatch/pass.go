@@ -39,7 +39,7 @@ func (q *Queue) servePaused() {
 
 // ClientWaits reports whether a basic.get or a consumer with credit waits for a message.
 func (q *Queue) ClientWaits() bool {
-	return len(q.gets) > 0 || slices.ContainsFunc(q.consumers, (*Consumer).HasCredit)
+	return len(q.gets) > 0 || q.consumers.pick() != nil
 }
 
 // beginDelivery reports whether a pass may deliver: a consumer or basic.get is waiting, the dispatcher has not set blocked, and
@@ -90,7 +90,7 @@ func (q *Queue) enlist(c *Consumer, d *Delivery) bool {
 // The estimate is used only to preallocate the event's slice.
 func (q *Queue) expectedAfter(c *Consumer, size int) int {
 	ready := q.dispatcher.backlog(c)
-	n := int(min(ready/uint64(len(q.consumers)), uint64(min(max(c.Bytes, 0), chunkBytes))/uint64(size)+1))
+	n := int(min(ready/uint64(q.consumers.len), uint64(min(max(c.Bytes, 0), chunkBytes))/uint64(size)+1))
 	if q.limit != nil {
 		n = min(n, int(q.limit.tokens))
 	}
@@ -121,7 +121,7 @@ func (q *Queue) serveGets() bool {
 		if !g.c.Attached() {
 			continue // the edge is detached, and repeats the get when it reattaches
 		}
-		if g.c.Memory == MemoryShort {
+		if g.c.memory == MemoryShort {
 			short = append(short, g)
 			continue
 		}
@@ -161,7 +161,7 @@ func (q *Queue) Exhausted(c *Consumer) bool {
 	case c.Browse:
 		return q.unread(c) == 0
 	}
-	if c.Memory != MemoryReady || q.awaitsEdge {
+	if c.memory != MemoryReady || q.awaitsEdge {
 		return q.settings.Paused
 	}
 	return q.settings.Paused || q.limit.wasReached() || q.dispatcher.caughtUp(c)

@@ -14,14 +14,13 @@ func (p plain) serve() {
 		return
 	}
 	q := p.q
-	for i := p.pick(); i >= 0 && q.limit.allowsDelivery(); i = p.pick() {
-		c := q.consumers[i]
+	for c := q.consumers.pick(); c != nil && q.limit.allowsDelivery(); c = q.consumers.pick() {
 		d, result := p.get(c)
 		if result != found {
 			q.foundEmpty = result == empty && !q.msgs.Stalled
 			return
 		}
-		q.turn = (i + 1) % len(q.consumers)
+		q.consumers.advance(c)
 		if !q.enlist(c, &d) {
 			return
 		}
@@ -34,18 +33,6 @@ func (p plain) begin() bool {
 		return false
 	}
 	return p.q.msgs.BeginDelivery() && p.q.serveGets()
-}
-
-// pick returns the index of the next consumer with credit, or -1. The highest priority wins, and equal priorities take turns.
-func (p plain) pick() int {
-	all, best := p.q.consumers, -1
-	for n := range all {
-		i := (p.q.turn + n) % len(all)
-		if all[i].HasCredit() && (best < 0 || all[i].Priority > all[best].Priority) {
-			best = i
-		}
-	}
-	return best
 }
 
 // get delivers the next ready message to c.
@@ -74,6 +61,7 @@ func (p plain) backlog(*Consumer) uint64    { return p.q.msgs.Backlog() }
 func (p plain) caughtUp(c *Consumer) bool   { return c.Bytes > 0 && !p.q.msgs.Stalled }
 
 func (plain) traits() Traits                            { return Traits{} }
+func (plain) wake(*Consumer)                            {}
 func (plain) remove(_, _ *Consumer)                     {}
 func (plain) awaitsCommit() bool                        { return false }
 func (plain) stats(*queue.Queue, uint64) Stats          { return Stats{} }

@@ -19,7 +19,8 @@ type Env struct {
 	Now     func() time.Time // the cluster time
 	Filters *stats.Filters   // may be nil
 
-	round []*Consumer // the consumers that have received deliveries in the current pass
+	round   []*Consumer // the consumers that have received deliveries in the current pass
+	skipped []*Consumer // the consumers that the current pass has no message for; see filtered.serve
 
 	opener      streamentry.Opener
 	openerTimer loop.Timer // releases the opener's memory
@@ -62,10 +63,11 @@ type Queue struct {
 	awaitsEdge bool       // see AwaitsEdge
 	foundEmpty bool       // the last pass had a consumer with credit, and no ready message for it
 
-	consumers []*Consumer // oldest first
-	turn      int         // the index in consumers at which the round robin continues
-	sole      *Consumer   // the single active consumer
-	closing   *Consumer   // see AwaitRequeue
+	consumers roster
+	census    census
+	views     views
+	sole      *Consumer // the single active consumer
+	closing   *Consumer // see AwaitRequeue
 	gets      []pendingGet
 
 	// Browsers have their own list. They do not count as consumers, never become the single active consumer, and never stall the queue.
@@ -113,29 +115,42 @@ func (q *Queue) Add(c *Consumer) {
 		q.browsers = append(q.browsers, c)
 		return
 	}
-	at := len(q.consumers)
-	for at > 0 && q.consumers[at-1].Since.After(c.Since) {
-		at--
-	}
-	q.consumers = slices.Insert(q.consumers, at, c)
+	q.consumers.add(c)
+	q.consumers.set(c, electable, c.Active)
+	q.census.add(c, 1)
+	c.queue, c.Waker = q, c
 	if c.Direct {
 		q.direct++
 	}
 	if c.view != nil {
+		q.views.join(c.view)
 		q.filters++
 		q.choose()
 	}
-	if at < q.turn {
-		q.turn++
-	}
+	c.Wake()
 }
 
 // Cancel stops deliveries to c. The consumer keeps its unacknowledged messages.
 func (q *Queue) Cancel(c *Consumer) {
+	q.uncount(c)
 	c.Active = false
+	if !c.Browse {
+		return
+	}
 	q.browsers = slices.DeleteFunc(q.browsers, func(o *Consumer) bool { return o == c })
 	if len(q.browsers) == 0 {
 		q.browsers, q.browserTurn = nil, 0
+	}
+}
+
+// uncount is called before c stops being an active consumer of the queue.
+func (q *Queue) uncount(c *Consumer) {
+	if c.queue == nil || !c.Active {
+		return
+	}
+	q.census.add(c, -1)
+	if c.view != nil {
+		q.views.leave(c.view)
 	}
 }
 
@@ -158,59 +173,51 @@ func (q *Queue) Remove(c, successor *Consumer) {
 		q.host.Schedule()
 	}
 	q.gets = slices.DeleteFunc(q.gets, func(g pendingGet) bool { return g.c == c })
-	if i := slices.Index(q.consumers, c); i >= 0 {
-		q.consumers = slices.Delete(q.consumers, i, i+1)
-		if c.Direct {
-			q.direct--
-		}
-		if c.view != nil {
-			q.filters--
-			q.choose()
-		}
-		if i < q.turn {
-			q.turn--
-		}
+	if c.queue == nil {
+		return
 	}
-	if q.turn >= len(q.consumers) {
-		q.turn = 0
+	q.uncount(c)
+	q.consumers.remove(c)
+	c.queue = nil
+	if c.Direct {
+		q.direct--
+	}
+	if c.view != nil {
+		q.filters--
+		q.choose()
 	}
 }
 
 // RemoveAll removes and returns the browsers and consumers of a deleted queue.
 func (q *Queue) RemoveAll() []*Consumer {
-	all := append(q.browsers, q.consumers...)
+	all := slices.AppendSeq(q.browsers, q.consumers.all())
 	for _, c := range all {
-		c.Active = false
+		c.Active, c.queue = false, nil
 	}
-	q.browsers, q.consumers, q.gets, q.sole, q.closing = nil, nil, nil, nil, nil
+	q.consumers, q.census, q.views = roster{}, census{}, views{}
+	q.browsers, q.gets, q.sole, q.closing = nil, nil, nil, nil
 	return all
 }
 
 // Consumers counts the active consumers.
-func (q *Queue) Consumers() int {
-	n := 0
-	for _, c := range q.consumers {
-		if c.Active {
-			n++
-		}
-	}
-	return n
-}
+func (q *Queue) Consumers() int { return q.census.active }
 
-// Find returns the oldest active consumer that matches, or nil.
-func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
-	for _, c := range q.consumers {
-		if c.Active && match(c) {
-			return c
-		}
-	}
-	return nil
-}
+// HasExclusive reports whether an active consumer is exclusive.
+func (q *Queue) HasExclusive() bool { return q.census.exclusive > 0 }
+
+// Next returns the consumer with credit whose turn it is, or nil. No consumer with credit has a higher priority.
+func (q *Queue) Next() *Consumer { return q.consumers.pick() }
+
+// Connected returns an active consumer whose edge is connected, or nil.
+func (q *Queue) Connected() *Consumer { return q.consumers.candidate() }
 
 // Conflicting lists the consumers that cannot coexist with c, because they or c are exclusive. It omits old, the consumer that c resumes.
 func (q *Queue) Conflicting(c, old *Consumer) (list []*Consumer) {
-	for _, o := range q.consumers {
-		if c.Active && o.Active && o != old && (o.Exclusive || c.Exclusive) {
+	if !c.Active || (!c.Exclusive && !q.HasExclusive()) {
+		return nil
+	}
+	for o := range q.consumers.all() {
+		if o.Active && o != old && (o.Exclusive || c.Exclusive) {
 			list = append(list, o)
 		}
 	}

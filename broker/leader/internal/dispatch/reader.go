@@ -30,19 +30,19 @@ const (
 
 // reader is the state of a stream consumer or queue browser.
 type reader struct {
-	next       uint64         // the sequence number to read next
+	position   uint64         // the sequence number to read next
 	filter     *filter.Filter // nil: all messages
 	unreported int            // work spent on skipped messages since the last position report to the edge
 }
 
 // Position returns the next sequence number of a stream consumer or browser, or 0 for other consumers.
-func (r *reader) Position() uint64 { return r.next }
+func (r *reader) Position() uint64 { return r.position }
 
 // SetPosition records the position that the edge of a direct consumer has reported.
-func (r *reader) SetPosition(next uint64) { r.next = next }
+func (r *reader) SetPosition(next uint64) { r.position = next }
 
 // unread counts the sequence numbers from the position of c to the end of the queue.
-func (q *Queue) unread(c *Consumer) uint64 { return seqs.Minus(q.msgs.Next(), c.next) }
+func (q *Queue) unread(c *Consumer) uint64 { return seqs.Minus(q.msgs.Next(), c.position) }
 
 // openReader compiles the filter of a reader and finds its first position.
 func (q *Queue) openReader(c *Consumer) (err error) {
@@ -53,24 +53,28 @@ func (q *Queue) openReader(c *Consumer) (err error) {
 		}
 	}
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
-		c.next = sq.NextSeq()
+		c.position = sq.NextSeq()
 		if c.Start != nil {
-			c.next = c.Start(sq)
+			c.position = c.Start(sq)
 		}
 	})
 	return nil
 }
 
 // ServeBrowsers makes one pass for the browsers. They are served even while the queue is paused.
-func (q *Queue) ServeBrowsers() { q.feed(q.browsers, &q.browserTurn) }
+func (q *Queue) ServeBrowsers() {
+	q.feed(len(q.browsers), func() *Consumer {
+		c := q.browsers[q.browserTurn%len(q.browsers)]
+		q.browserTurn = (q.browserTurn + 1) % len(q.browsers)
+		return c
+	})
+}
 
-// feed delivers to stream consumers or browsers, round robin, while they have credit. It reschedules q if work remains.
-func (q *Queue) feed(readers []*Consumer, turn *int) {
+// feed delivers to n stream consumers or browsers, round robin, while they have credit. It reschedules q if work remains.
+func (q *Queue) feed(n int, next func() *Consumer) {
 	budget, unfinished := feedWork, false
-	for n := len(readers); n > 0 && budget > 0; n-- {
-		c := readers[*turn%len(readers)]
-		*turn = (*turn + 1) % len(readers)
-		work := q.read(c)
+	for ; n > 0 && budget > 0; n-- {
+		work := q.read(next())
 		budget -= work
 		unfinished = unfinished || work >= chunkBytes
 	}
@@ -81,7 +85,7 @@ func (q *Queue) feed(readers []*Consumer, turn *int) {
 
 // read sends c its next messages and returns the amount of work done.
 func (q *Queue) read(c *Consumer) (work int) {
-	if !c.HasCredit() || c.next >= q.msgs.Next() {
+	if !c.HasCredit() || c.position >= q.msgs.Next() {
 		return 0
 	}
 	var ready tracker.ReadySet
@@ -91,7 +95,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 	var items [feedAtOnce]queue.Item
 	var next []queue.Item
 	evaluated, skipped := 0, 0
-	for work < chunkBytes && c.HasCredit() && c.next < q.msgs.Next() {
+	for work < chunkBytes && c.HasCredit() && c.position < q.msgs.Next() {
 		if len(next) == 0 {
 			next = q.itemsAt(c, items[:0])
 			if len(next) == 0 {
@@ -116,7 +120,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 			q.host.Unreadable(it.Seq, err)
 			break
 		}
-		c.next = it.Seq + 1
+		c.position = it.Seq + 1
 		if !ok {
 			continue
 		}
@@ -136,7 +140,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 		}
 		admitted := q.admit(c, it, &d.Message)
 		if !admitted {
-			c.next = it.Seq
+			c.position = it.Seq
 			break
 		}
 		c.unreported = 0 // no separate position report is needed, because the edge learns the position from this delivery
@@ -151,7 +155,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 
 // skip moves c past a message without delivering it. It adds work, the cost of examining the message, to c.unreported and returns work.
 func (c *Consumer) skip(it *queue.Item, work int) int {
-	c.next = it.Seq + 1
+	c.position = it.Seq + 1
 	c.unreported += work
 	return work
 }
@@ -161,7 +165,7 @@ func (c *Consumer) skip(it *queue.Item, work int) int {
 func (c *Consumer) sendRead() {
 	var position uint64
 	if c.unreported >= filter.PassWork {
-		c.unreported, position = 0, c.next
+		c.unreported, position = 0, c.position
 	}
 	c.Sink.SendRead(position)
 }
@@ -187,9 +191,9 @@ func (q *Queue) itemsAt(c *Consumer, items []queue.Item) []queue.Item {
 		n = min(n, c.Messages)
 	}
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
-		items = sq.List(items, c.next-1, n)
+		items = sq.List(items, c.position-1, n)
 		if len(items) == 0 {
-			c.next = max(c.next, sq.NextSeq())
+			c.position = max(c.position, sq.NextSeq())
 		}
 	})
 	return items

@@ -5,7 +5,7 @@ func (q *Queue) Subscribe(c *Consumer) {
 	q.Elect() // if no consumer is active, let an existing standby consumer take the role before c can
 	q.Add(c)
 	if q.settings.SingleActive {
-		c.standby = !q.host.Serving() || q.sole != nil
+		q.setStandby(c, !q.host.Serving() || q.sole != nil)
 		if !c.standby {
 			q.sole = c
 		}
@@ -15,7 +15,8 @@ func (q *Queue) Subscribe(c *Consumer) {
 // Demote makes c a standby if it is the single active consumer.
 func (q *Queue) Demote(c *Consumer) {
 	if q.sole == c {
-		q.sole, c.standby = nil, true
+		q.sole = nil
+		q.setStandby(c, true)
 		q.host.Schedule()
 	}
 }
@@ -27,7 +28,7 @@ func (q *Queue) Elect() {
 	if !q.settings.SingleActive || !q.host.Serving() {
 		return
 	}
-	best := q.first()
+	best := q.consumers.candidate() // not a detached consumer, because it cannot be notified
 	now := q.sole
 	if now != nil && !now.Active {
 		now = nil
@@ -38,7 +39,7 @@ func (q *Queue) Elect() {
 	case !q.settings.Quorum || best == nil || best.Priority <= now.Priority:
 		best = now
 	case now.Unacked() > 0:
-		now.standby = true // stop delivering, but replace this consumer only after it settles its messages
+		q.setStandby(now, true) // stop delivering, but replace this consumer only after it settles its messages
 		return
 	}
 	if best != nil {
@@ -46,25 +47,27 @@ func (q *Queue) Elect() {
 	}
 }
 
-// first returns the best candidate for single active consumer. It skips detached consumers, because they cannot be notified.
-func (q *Queue) first() (best *Consumer) {
-	for _, c := range q.consumers {
-		if c.Active && c.Attached() && (best == nil || c.Priority > best.Priority) {
-			best = c
-		}
+// setStandby starts or stops the deliveries to c under single active consumer.
+func (q *Queue) setStandby(c *Consumer, standby bool) {
+	if c.queue == nil || c.standby == standby { // the previous active consumer may have been removed
+		return
 	}
-	return best
+	q.census.add(c, -1)
+	c.standby = standby
+	q.census.add(c, 1)
+	c.Wake()
 }
 
 // activate makes c the active consumer of its queue.
 func (q *Queue) activate(c *Consumer) {
 	before := q.sole
-	q.sole, c.standby = c, false
+	q.sole = c
+	q.setStandby(c, false)
 	if before == c {
 		return
 	}
 	if before != nil {
-		before.standby = true
+		q.setStandby(before, true)
 		before.Sink.SendActive(false)
 	}
 	c.Sink.SendActive(true)
@@ -81,7 +84,7 @@ func (q *Queue) ResumeSingle(c, old *Consumer, claims bool) {
 	case q.sole != nil && q.sole == old, q.sole == nil && claims:
 		q.sole = c
 	default:
-		c.standby = true
+		q.setStandby(c, true)
 	}
 	if is := q.sole == c; is != claims {
 		c.Sink.SendActive(is)

@@ -10,15 +10,21 @@ func (s stream) open(c, _ *Consumer) error { return s.q.openReader(c) }
 func (s stream) caughtUp(c *Consumer) bool { return s.q.unread(c) == 0 }
 
 func (s stream) serve() {
-	if len(s.q.consumers) > s.q.direct { // direct consumers have no credit here, and there may be thousands
-		s.q.feed(s.q.consumers, &s.q.turn)
+	r := &s.q.consumers
+	if r.len == s.q.direct { // direct consumers have no credit here, and there may be thousands
+		return
 	}
+	s.q.feed(r.len, func() *Consumer {
+		c := r.turn()
+		r.advance(c)
+		return c
+	})
 }
 
 func (s stream) stats(sq *queue.Queue, _ uint64) Stats {
 	slowest := sq.NextSeq()
-	for _, c := range s.q.consumers {
-		slowest = min(slowest, c.next)
+	for c := range s.q.consumers.all() {
+		slowest = min(slowest, c.position)
 	}
 	return Stats{Unread: sq.MessagesFrom(slowest)}
 }

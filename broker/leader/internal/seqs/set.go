@@ -12,6 +12,8 @@ const (
 	maxListed = 4096
 	// blockBytes is the approximate fixed memory overhead of a block.
 	blockBytes = 64
+	// maxKeptList is the largest capacity of a list that an empty set keeps for reuse.
+	maxKeptList = 256
 )
 
 // Set is an ordered set of numbers. It is compact when the numbers are close together. A number costs between one bit and two bytes, and
@@ -26,7 +28,7 @@ type Set struct {
 type block struct {
 	high  uint64 // the shared upper bits
 	count int
-	skip  int                          // number of leading bitmap words known to be zero
+	skip  int                          // number of leading bitmap words known to be zero, or of leading list entries that were removed
 	list  []uint16                     // ascending; used for up to maxListed numbers
 	bits  *[1 << blockBits / 64]uint64 // bitmap for more than maxListed numbers; nil if the block is full
 }
@@ -46,7 +48,11 @@ func (s *Set) First() uint64 {
 // Add inserts a number. It returns false if the number was already present.
 func (s *Set) Add(number uint64) bool {
 	high, at := number>>blockBits, len(s.blocks)-1
-	if at < 0 || s.blocks[at].high != high { // search only if the number is not in the last block, where most numbers belong
+	if at < 0 && cap(s.blocks) > 0 { // reuse what removeFrom has kept
+		s.blocks, at = s.blocks[:1], 0
+		s.blocks[0].high = high
+		s.bytes += blockBytes + s.blocks[0].bytes()
+	} else if at < 0 || s.blocks[at].high != high { // search only if the number is not in the last block, where most numbers belong
 		var ok bool
 		if at, ok = s.find(high); !ok {
 			s.blocks = slices.Insert(s.blocks, at, block{high: high})
@@ -71,6 +77,9 @@ func (s *Set) Take() { s.removeFrom(0, s.blocks[0].first()) }
 
 // Remove removes a number. It returns false if the number was not there.
 func (s *Set) Remove(number uint64) bool {
+	if !s.Empty() && s.blocks[0].high == number>>blockBits {
+		return s.removeFrom(0, uint16(number))
+	}
 	at, ok := s.find(number >> blockBits)
 	return ok && s.removeFrom(at, uint16(number))
 }
@@ -87,7 +96,11 @@ func (s *Set) removeFrom(at int, low uint16) bool {
 		return removed
 	}
 	s.bytes -= blockBytes
-	s.blocks = slices.Delete(s.blocks, at, at+1)
+	if len(s.blocks) == 1 && cap(b.list) <= maxKeptList { // a set that is often emptied should not allocate each time
+		*b, s.blocks = block{list: b.list[:0]}, s.blocks[:0]
+	} else {
+		s.blocks = slices.Delete(s.blocks, at, at+1)
+	}
 	return removed
 }
 
@@ -106,7 +119,7 @@ func (b *block) first() uint16 {
 	case b.full():
 		return 0
 	case b.bits == nil:
-		return b.list[0]
+		return b.list[b.skip]
 	}
 	for b.bits[b.skip] == 0 { // terminates, because a block is never empty
 		b.skip++
@@ -119,20 +132,26 @@ func (b *block) add(low uint16) {
 		return
 	}
 	if b.bits == nil {
-		at, ok := slices.BinarySearch(b.list, low)
+		if len(b.list) == cap(b.list) && 4*b.skip >= b.count {
+			b.list, b.skip = slices.Delete(b.list, 0, b.skip), 0
+		}
+		at, ok := b.count, false
+		if b.count > 0 && low <= b.list[len(b.list)-1] {
+			at, ok = slices.BinarySearch(b.list[b.skip:], low)
+		}
 		switch {
 		case ok:
 			return
 		case b.count < maxListed:
-			b.list = slices.Insert(b.list, at, low)
+			b.list = slices.Insert(b.list, b.skip+at, low)
 			b.count++
 			return
 		}
 		b.bits = new([1 << blockBits / 64]uint64)
-		for _, low := range b.list {
+		for _, low := range b.list[b.skip:] {
 			b.bits[low/64] |= 1 << (low % 64)
 		}
-		b.list = nil
+		b.list, b.skip = nil, 0
 	}
 	if word := &b.bits[low/64]; *word>>(low%64)&1 == 0 {
 		*word |= 1 << (low % 64)
@@ -157,10 +176,10 @@ func (b *block) remove(low uint16) bool {
 			return false
 		}
 		*word &^= bit
-	} else if b.list[0] == low {
-		b.list = b.list[1:]
-	} else if at, ok := slices.BinarySearch(b.list, low); ok {
-		b.list = slices.Delete(b.list, at, at+1)
+	} else if b.list[b.skip] == low {
+		b.skip++
+	} else if at, ok := slices.BinarySearch(b.list[b.skip:], low); ok {
+		b.list = slices.Delete(b.list, b.skip+at, b.skip+at+1)
 	} else {
 		return false
 	}

@@ -46,3 +46,32 @@ func TestSetRemoveWorksInEveryBlockType(t *testing.T) {
 		t.Errorf("%d blocks and %d bytes are left", len(s.blocks), s.bytes)
 	}
 }
+
+// Small sets are often emptied, and reuse their memory.
+func TestSmallSetMatchesASortedList(t *testing.T) {
+	var s Set
+	var want []uint64
+	rng := rand.New(rand.NewPCG(2, 2))
+	for i := range uint64(50_000) {
+		n := i*8 - rng.Uint64N(min(i*8, 200)+1)
+		at, found := slices.BinarySearch(want, n)
+		switch growing := i/500%2 == 0; {
+		case len(want) == 0 || (growing && rng.IntN(3) > 0):
+			if s.Add(n) == found {
+				t.Fatalf("Add(%d) = %v", n, found)
+			}
+			if !found {
+				want = slices.Insert(want, at, n)
+			}
+		default:
+			at = rng.IntN(len(want)) * rng.IntN(2)
+			if !s.Remove(want[at]) {
+				t.Fatalf("%d is missing", want[at])
+			}
+			want = slices.Delete(want, at, at+1)
+		}
+		if s.Len() != len(want) || (len(want) > 0 && s.First() != want[0]) || (len(want) == 0 && s.Bytes() != 0) {
+			t.Fatalf("step %d: %d numbers in %d bytes, want %v", i, s.Len(), s.Bytes(), want)
+		}
+	}
+}

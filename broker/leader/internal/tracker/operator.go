@@ -37,7 +37,7 @@ func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
 }
 
 // Moving reports whether any message is being moved.
-func (q *Queue) Moving() bool { return q.aside != nil && q.aside.count > 0 }
+func (q *Queue) Moving() bool { return q.aside != nil && q.aside.Unacked() > 0 }
 
 // BeginReplace hides a ready message from consumers. The caller then replaces the message with a copy in a separate log entry.
 func (q *Queue) BeginReplace(seq uint64) { q.gone.Set(seq, false) }

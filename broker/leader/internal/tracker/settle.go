@@ -71,13 +71,8 @@ func (q *Queue) Settle(by *Holder, seq uint64, f control.Fate) {
 
 // SettleAll applies one outcome to all messages of a holder.
 func (q *Queue) SettleAll(by *Holder, f control.Fate) {
-	for seq, h := range q.unacked.From(by.lowest) {
-		if by.count == 0 {
-			return
-		}
-		if h.holder == by {
-			q.Settle(by, seq, f)
-		}
+	for range by.Unacked() {
+		q.Settle(by, by.held.First(), f)
 	}
 }
 

@@ -7,27 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/budget"
 )
-
-// Edge mirrors leader.EdgeID.
-type Edge struct {
-	Node  string
-	Epoch uint64
-}
-
-// Holder is an owner of unacknowledged messages, usually a subscription. Holders are compared by pointer.
-type Holder struct {
-	Tag  string // the consumer tag
-	Edge Edge
-
-	count     int
-	lowest    uint64 // the holder has no message with a lower sequence number
-	allowance budget.Allowance
-}
-
-// Unacked returns the number of messages that h holds.
-func (h *Holder) Unacked() int { return h.count }
 
 // Span mirrors leader.Span.
 type Span struct {
@@ -108,10 +88,7 @@ func (q *Queue) addUnacked(seq uint64, h unackedMessage) {
 	q.unacked.Set(seq, h)
 	q.env.Away.Add(int64(q.unacked.Len() - before))
 	q.unackedBytes += uint64(max(h.bytes, 0))
-	if h.holder.count == 0 || seq < h.holder.lowest {
-		h.holder.lowest = seq
-	}
-	q.setCount(h.holder, h.holder.count+1)
+	q.hold(h.holder, seq)
 }
 
 // removeUnacked removes message seq from a holder. It returns false if the holder does not have that message.
@@ -123,7 +100,7 @@ func (q *Queue) removeUnacked(by *Holder, seq uint64) (h unackedMessage, ok bool
 	q.unacked.Delete(seq)
 	q.env.Away.Add(-1)
 	q.unackedBytes -= uint64(max(h.bytes, 0))
-	q.setCount(by, by.count-1)
+	by.drop(seq)
 	return h, true
 }
 
@@ -163,50 +140,4 @@ func (q *Queue) Delivered() iter.Seq[queue.Item] {
 			}
 		}
 	}
-}
-
-const (
-	// recordBytes is charged for each unacknowledged message. The record takes 32 bytes. The rest covers a later requeue in advance,
-	// because a requeue must never wait for memory.
-	recordBytes = 96
-	// groupKeyBytes is added to recordBytes in a queue with message groups, where each message may have its own key.
-	groupKeyBytes = 224
-)
-
-// Full reports whether h is at its limit of unacknowledged messages. It stays full until it settles messages or is granted memory.
-func (h *Holder) Full() bool { return h.count >= h.allowance.Limit() }
-
-// setCount changes the number of messages that h holds, and charges their records to the memory budget.
-func (q *Queue) setCount(h *Holder, count int) {
-	wasFull := h.Full()
-	h.count = count
-	h.allowance.Update(count, allowanceOwner{q})
-	if wasFull && !h.Full() {
-		q.host.Schedule()
-	}
-}
-
-// ReleaseMemory returns the memory of all records to the budget. It is called when the engine stops serving the queue.
-func (q *Queue) ReleaseMemory() {
-	for _, m := range q.unacked.All() {
-		m.holder.allowance.Update(0, allowanceOwner{q})
-	}
-}
-
-// allowanceOwner implements budget.AllowanceOwner for the holders of one queue.
-type allowanceOwner struct{ q *Queue }
-
-func (o allowanceOwner) OpenRecordAccount() (*budget.Account, int64) {
-	account := o.q.env.Memory.Account(budget.Unacked, o.q.settings.VHost)
-	if o.q.settings.GroupKey.Valid() {
-		return account, recordBytes + groupKeyBytes
-	}
-	return account, recordBytes
-}
-
-func (o allowanceOwner) RecordsGranted(apply func()) {
-	o.q.env.Loop.Post(func() { // if the engine has stopped, ReleaseMemory returns the granted memory
-		apply()
-		o.q.host.Schedule()
-	})
 }
