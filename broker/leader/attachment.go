@@ -2,11 +2,9 @@ package leader
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
-	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
 // attachment is the engine's state for one edge, which is a node with client connections.
@@ -21,7 +19,8 @@ type attachment struct {
 	watchdog watchdog
 	memory   linkMemory
 
-	unreported uint64 // the first Settle.Number that must not be reported as committed yet, or 0; see Engine.delayReport
+	unreported uint64   // the first Settle.Number that must not be reported as committed yet, or 0; see Engine.delayReport
+	settling   []uint64 // the Settle.Number of each unfinished longSettlement, ascending
 
 	later map[uint64][]Request // requests of new exclusive consumers, by subscription; deferred until this new leader knows all consumers
 
@@ -257,9 +256,7 @@ func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 // settle applies the outcomes that an edge reports for its deliveries.
 func (e *Engine) settle(at *attachment, r Settle) {
 	at.number = r.Number
-	if !slices.Contains(e.control.acked, at) {
-		e.control.acked = append(e.control.acked, at)
-	}
+	e.control.report(at)
 	s := at.subs[r.Sub]
 	if s == nil {
 		e.control.gathering.add(0, r.MaxDelay)
@@ -271,16 +268,9 @@ func (e *Engine) settle(at *attachment, r Settle) {
 		s.q.Schedule() // a higher-priority consumer may be waiting for this one to settle its messages before taking over
 	}
 	s.q.UnackedChanged()
-	fate, known := fates[r.Answer]
-	if !known {
-		return // ignore unknown outcomes from newer releases
+	if _, known := fates[r.Answer]; known { // ignore unknown outcomes from newer releases
+		s.settle(r)
 	}
-	for _, span := range r.Spans {
-		s.q.msgs.EachUnacked(&s.Holder, tracker.Span(span), func(seq uint64) {
-			e.settleOrPostpone(s.q, &s.Holder, outcome{seq, r.Answer, fate, r.Modification}, span.Returned)
-		})
-	}
-	e.delayReport(at, s.q, r)
 }
 
 // get queues a basic.get.

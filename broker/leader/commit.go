@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"slices"
+
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -34,6 +36,13 @@ type deferred struct {
 // send sends event after the commit of this batch.
 func (c *pendingCommit) send(at *attachment, event Event) {
 	c.events = append(c.events, deferred{at: at, event: event})
+}
+
+// report sends a Settled event to an edge after the commit of this batch.
+func (c *pendingCommit) report(at *attachment) {
+	if !slices.Contains(c.acked, at) {
+		c.acked = append(c.acked, at)
+	}
 }
 
 // afterCommit runs f when this batch and all earlier ones are committed.

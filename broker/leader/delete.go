@@ -112,7 +112,7 @@ func (q *queueRuntime) mayDeadLetter() bool {
 	if !q.settings.DeadLetters {
 		return false
 	}
-	return q.hasPostponed() || (q.msgs.Leaving() && slices.ContainsFunc(q.e.control.Uncommitted(), func(s control.Settlement) bool {
+	return q.hasPostponed() || len(q.settling) > 0 || (q.msgs.Leaving() && slices.ContainsFunc(q.e.control.Uncommitted(), func(s control.Settlement) bool {
 		return s.Queue == q.id && s.Fate != control.Acked && s.Fate != control.Skipped
 	}))
 }

@@ -20,6 +20,9 @@
 // a client never sees the queue above its length limit, unless the settings cannot be verified (settings.go). A queue without consumers is processed only if it has
 // work of its own, such as a TTL to enforce. Idle queues cost nothing.
 //
+// Work that grows with a backlog, such as sorting or removing it, is spread over several passes (passes.go, long_settlement.go). A queue can
+// exceed its length limit until those passes are done.
+//
 // # Structure
 //
 // This package contains the exported API, the attachments and the takeover. It also contains the three safety-critical

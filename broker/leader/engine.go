@@ -212,6 +212,7 @@ func (e *Engine) forget(q *queueRuntime) {
 	delete(e.dirty, q.id)
 	delete(e.settings.waiting, q)
 	e.endPostponement(q)
+	q.dropSettling()
 	q.withdrawOffer()
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)

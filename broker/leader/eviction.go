@@ -3,7 +3,6 @@ package leader
 import (
 	"time"
 
-	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 )
 
@@ -54,7 +53,7 @@ func (e *Engine) evict(at *attachment) {
 	for _, subs := range []map[uint64]*sub{at.before, at.subs} {
 		for _, s := range subs {
 			requeued += s.Unacked()
-			s.q.msgs.SettleAll(&s.Holder, control.Interrupted)
+			s.requeueAll()
 			s.q.dispatch.Demote(&s.Consumer)
 		}
 	}

@@ -231,3 +231,112 @@ func TestMessageGroupsWarnWhenPrioritiesCannotLookFurther(t *testing.T) {
 		}
 	})
 }
+
+// holding returns a rig in which subscription 1 holds a long backlog, and message "last" is ready.
+func holding(t *testing.T, s queue.Settings) (*groupRig, *stepLog) {
+	g := newEdgeRig(t, nil, s)
+	log := g.countSteps()
+	g.at, g.out = g.connect("a")
+	g.fill(q1, longBacklog, plain("held"))
+	g.publish("last")
+	g.consume(1, longBacklog)
+	g.out.events = nil
+	return g, log
+}
+
+func TestLongRequeueWorksInSteps(t *testing.T) {
+	for name, requeue := range map[string]leader.Request{
+		"nack":    settle(1, 1, leader.Requeue, 1, longBacklog),
+		"release": leader.Release{Sub: 1},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			g, log := holding(t, queue.Settings{})
+			log.hold(true)
+			g.do(requeue, subscription(2, consumer(1)))
+			if away := g.engine.Totals().Unacked; away != longBacklog {
+				t.Errorf("%d messages are unacknowledged before the first commit", away)
+			}
+			var returned uint32
+			g.state(func(q *queue.Queue) {
+				it, _ := q.Lookup(longBacklog)
+				returned = it.Returned
+			})
+			if returned != 0 {
+				t.Error("all messages were requeued in one step")
+			}
+			g.expect("no message overtakes the requeued ones", "")
+			log.hold(false)
+			if c := g.counts(); c.Ready != longBacklog || c.Unacked != 1 {
+				t.Errorf("Counts = %+v", c)
+			}
+			g.expect("afterward", "2:held*")
+		})
+	}
+}
+
+// The edge forgets a settlement when it is reported, so the report must wait for the last step. Later settlements do not hide it.
+func TestLongSettlementIsReportedWhenAllOfItIsCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, log := holding(t, queue.Settings{})
+		log.hold(true)
+		g.do(settle(1, 1, leader.Ack, 1, longBacklog), settle(9, 2, leader.Ack, 1, 1))
+		for g.messages() > 1 {
+			if got := g.out.take(); slices.ContainsFunc(got, func(event string) bool { return event != "settled 0" }) {
+				t.Fatalf("%q while %d messages are stored", got, g.messages())
+			}
+			log.hold(true) // reports the commits so far
+		}
+		log.hold(false)
+		if got := g.out.take(); !slices.Contains(got, "settled 2") {
+			t.Errorf("at the end: %q", got)
+		}
+		log.wantSteps(t)
+	})
+}
+
+// An edge that reconnects, or finds a new leader, resends the settlement. Each message is still settled once.
+func TestLongSettlementIsResentBetweenSteps(t *testing.T) {
+	for name, failover := range map[string]bool{"reconnect": false, "leader change": true} {
+		for _, answer := range []leader.Outcome{leader.Ack, leader.Requeue} {
+			subtest(t, fmt.Sprint(name, answer), func(t *testing.T) {
+				g, log := holding(t, queue.Settings{})
+				log.hold(true)
+				all := settle(1, 1, answer, 1, longBacklog)
+				g.do(all)
+				if failover {
+					g.changeLeader(resumes, "a")
+				}
+				g.at, g.out = g.attach("a")
+				g.do(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: all.Spans}, all, leader.Resumed{})
+				log.hold(false)
+				want(t, "the report", g.out.take(), "settled 1")
+				ready, requeues := uint64(1), uint32(0)
+				g.state(func(q *queue.Queue) {
+					for it, ok := q.After(0); ok; it, ok = q.After(it.Seq) {
+						requeues += it.Returned
+					}
+				})
+				if answer == leader.Requeue {
+					ready += longBacklog
+				}
+				if c := g.counts(); c.Ready != ready || c.Unacked != 0 || uint64(requeues) != ready-1 {
+					t.Errorf("Counts = %+v after %d requeues", c, requeues)
+				}
+			})
+		}
+	}
+}
+
+func TestLongSettlementOfADeletedQueueIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, log := holding(t, queue.Settings{})
+		log.hold(true)
+		g.do(settle(1, 1, leader.Ack, 1, longBacklog))
+		g.log.Propose(queue.EncodeCommands(queue.Forget{Queue: q1}), func(_ []queue.Result, err error) { must(t, err) })
+		synctest.Wait()
+		log.hold(false)
+		if got := g.out.take(); !slices.Contains(got, "settled 1") {
+			t.Errorf("events: %q", got)
+		}
+	})
+}

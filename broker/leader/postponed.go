@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/control"
@@ -79,17 +78,21 @@ func (e *Engine) applyOutcome(q *queueRuntime, by *tracker.Holder, o outcome) {
 // delayReport keeps a settlement, and all later ones of its edge, from being reported as committed if it may have been postponed. That
 // includes a settlement that the edge has resent.
 func (e *Engine) delayReport(at *attachment, q *queueRuntime, r Settle) {
-	if at.unreported == 0 && r.Answer.Basic() != Ack && q.hasPostponed() && !e.postponed.reported {
+	if (at.unreported == 0 || r.Number < at.unreported) && r.Answer.Basic() != Ack && q.hasPostponed() && !e.postponed.reported {
 		at.unreported = r.Number
 	}
 }
 
 // reportable returns the number up to which the edge's settlements are committed once the control batch is.
 func (at *attachment) reportable() uint64 {
+	number := at.number
 	if at.unreported != 0 {
-		return at.unreported - 1
+		number = at.unreported - 1
 	}
-	return at.number
+	if len(at.settling) > 0 {
+		number = min(number, max(at.settling[0], 1)-1)
+	}
+	return number
 }
 
 // hasPostponed reports whether outcomes of q wait for its settings.
@@ -129,8 +132,8 @@ func (e *Engine) reportPostponed() {
 
 func (e *Engine) resumeReports() {
 	for _, at := range e.edges {
-		if at.unreported != 0 && !slices.Contains(e.control.acked, at) {
-			e.control.acked = append(e.control.acked, at)
+		if at.unreported != 0 {
+			e.control.report(at)
 		}
 		at.unreported = 0
 	}

@@ -26,6 +26,7 @@ type queueRuntime struct {
 	lifecycle
 	direct       directConsumers
 	drains       []pendingDrain
+	settling     []longSettlement
 	reservations []*reservation
 	timer        loop.Timer   // schedules the queue when its next deadline is due
 	partlyLoaded uint64       // see schedule.PartlyLoaded
@@ -107,6 +108,7 @@ func (q *queueRuntime) serve() {
 	q.applyPostponed()
 	dispatched := false
 	switch {
+	case len(q.settling) > 0 && q.continueSettling(q.msgs.StepRemoval):
 	case q.draining():
 		q.drainDeleted()
 	case q.dispatch.Traits().KeepsMessages:

@@ -77,6 +77,9 @@ func (e *Engine) resume(at *attachment, r Resume) {
 
 // resumed applies the requests that were buffered while the edge was resuming. It ends any subscription that the edge did not resume.
 func (e *Engine) resumed(at *attachment) {
+	for _, s := range at.before { // the new subscription takes over only what the old one really holds
+		s.q.continueSettling(always)
+	}
 	// An edge reports a message as held until its settlement is confirmed. First record which messages already have an uncommitted
 	// settlement, so that they are not assigned to the edge again and settled twice.
 	for _, s := range e.control.Uncommitted() {

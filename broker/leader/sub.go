@@ -240,7 +240,7 @@ func (s *sub) deactivate() {
 
 // release ends s and requeues its unacknowledged messages through the log.
 func (s *sub) release() {
-	s.q.msgs.SettleAll(&s.Holder, control.Interrupted)
+	s.requeueAll()
 	s.q.dispatch.Remove(&s.Consumer, nil)
 	s.deactivate()
 }

@@ -196,7 +196,7 @@ func (f *search) in(sq *queue.Queue) {
 			f.result = Unfinished
 			return
 		}
-		if q.mustAwaitCommit() || !q.step() {
+		if !q.StepRemoval() {
 			f.result = Unfinished
 			return
 		}

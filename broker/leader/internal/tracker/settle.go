@@ -71,9 +71,18 @@ func (q *Queue) Settle(by *Holder, seq uint64, f control.Fate) {
 
 // SettleAll applies one outcome to all messages of a holder.
 func (q *Queue) SettleAll(by *Holder, f control.Fate) {
+	q.SettleWhile(by, f, func() bool { return true })
+}
+
+// SettleWhile is like SettleAll, but stops when proceed returns false. It reports whether it has settled all messages.
+func (q *Queue) SettleWhile(by *Holder, f control.Fate, proceed func() bool) bool {
 	for range by.Unacked() {
+		if !proceed() {
+			return false
+		}
 		q.Settle(by, by.held.First(), f)
 	}
+	return true
 }
 
 // CountsReturns reports whether every requeue counts as a failed delivery in q.

@@ -58,6 +58,18 @@ func (q *Queue) step() bool {
 	return true
 }
 
+// StepRemoval takes the step for one message of a long removal or requeue. If it returns false, a later pass must continue.
+func (q *Queue) StepRemoval() bool { return !q.mustAwaitCommit() && q.step() }
+
+// Afford takes steps from the shared allowance for work outside a pass. It returns false if too few are left.
+func (q *Queue) Afford(steps int) bool {
+	if steps > max(q.env.steps, 0) {
+		return false
+	}
+	q.env.steps -= steps
+	return true
+}
+
 // mustAwaitCommit reports whether a long removal must pause until some of it is committed. That bounds the size of its log entries.
 func (q *Queue) mustAwaitCommit() bool {
 	if q.leaving <= removeAhead {

@@ -112,14 +112,26 @@ func (q *Queue) HolderOf(seq uint64) *Holder { return q.unacked.Get(seq).holder 
 
 // EachUnacked calls f for each delivery in span that the holder has not settled yet.
 func (q *Queue) EachUnacked(by *Holder, span Span, f func(seq uint64)) {
+	q.EachUnackedWhile(by, span, func() bool { return true }, f)
+}
+
+// EachUnackedWhile is like EachUnacked, but stops when proceed returns false. It then returns the sequence number to continue with.
+func (q *Queue) EachUnackedWhile(by *Holder, span Span, proceed func() bool, f func(seq uint64)) (next uint64, done bool) {
 	for seq, h := range q.unacked.From(span.First) {
-		if seq <= span.Last && h.holder == by && h.returned == span.Returned {
+		if seq > span.Last {
+			break
+		}
+		if !proceed() {
+			return seq, false
+		}
+		if h.holder == by && h.returned == span.Returned {
 			f(seq)
 		}
-		if seq >= span.Last {
-			return
+		if seq == span.Last {
+			break
 		}
 	}
+	return 0, true
 }
 
 // UnackedRanges lists all unacknowledged messages, in order.

@@ -1,0 +1,117 @@
+package leader
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+)
+
+// longSettlement settles more deliveries than the engine may handle at once, for example when a consumer without a prefetch limit leaves.
+// A queue works through its long settlements in order, over several passes. It does nothing else meanwhile, so no message overtakes those
+// that are being requeued. The edge keeps a Settle request until its last part is committed, and resends it to a new leader.
+type longSettlement struct {
+	s       *sub
+	request *Settle // the part that is left; nil to requeue all deliveries of s
+}
+
+// alwaysAtOnce is the size up to which a Settle request is applied at once. Its cost is then small compared with that of receiving it.
+const alwaysAtOnce = 1024
+
+// settlesAtOnce reports whether a settlement of n deliveries may be applied now.
+func (q *queueRuntime) settlesAtOnce(n int) bool {
+	if !q.e.serving || q.e.cfg.Frozen || q.Removed() { // the queue gets no passes
+		return true
+	}
+	return len(q.settling) == 0 && q.msgs.Afford(n)
+}
+
+// requeueAll requeues the deliveries of s without counting that toward a delivery limit.
+func (s *sub) requeueAll() {
+	if q := s.q; s.Unacked() == 0 || q.settlesAtOnce(s.Unacked()) {
+		q.msgs.SettleAll(&s.Holder, control.Interrupted)
+	} else {
+		q.settling = append(q.settling, longSettlement{s: s})
+		q.Schedule()
+	}
+}
+
+// settle applies a Settle request, now or in later passes.
+func (s *sub) settle(r Settle) {
+	var n uint64
+	for _, span := range r.Spans {
+		n += min(span.Last-span.First+1, uint64(s.Unacked()))
+	}
+	if n <= alwaysAtOnce {
+		n = 0
+	}
+	if s.q.settlesAtOnce(int(n)) {
+		for _, span := range r.Spans {
+			s.settleSpan(&r, span, always)
+		}
+		s.q.e.delayReport(s.at, s.q, r)
+		return
+	}
+	left := r
+	left.Spans = slices.Clone(r.Spans)
+	s.q.settling = append(s.q.settling, longSettlement{s, &left})
+	s.at.settling = append(s.at.settling, r.Number)
+	s.q.Schedule()
+}
+
+func always() bool { return true }
+
+// settleSpan applies the outcome of r to one span. If proceed returns false, it stops and returns the sequence number to continue with.
+func (s *sub) settleSpan(r *Settle, span Span, proceed func() bool) (next uint64, done bool) {
+	fate := fates[r.Answer]
+	return s.q.msgs.EachUnackedWhile(&s.Holder, tracker.Span(span), proceed, func(seq uint64) {
+		s.q.e.settleOrPostpone(s.q, &s.Holder, outcome{seq, r.Answer, fate, r.Modification}, span.Returned)
+	})
+}
+
+// advance continues l for as long as proceed returns true, and reports whether l is complete.
+func (l longSettlement) advance(proceed func() bool) bool {
+	s, r := l.s, l.request
+	if r == nil {
+		return s.q.msgs.SettleWhile(&s.Holder, control.Interrupted, proceed)
+	}
+	for ; len(r.Spans) > 0; r.Spans = r.Spans[1:] {
+		if next, done := s.settleSpan(r, r.Spans[0], proceed); !done {
+			r.Spans[0].First = next
+			return false
+		}
+	}
+	s.q.e.delayReport(s.at, s.q, *r)
+	return true
+}
+
+// allowReport lets the engine report the request of l as committed, together with the next control batch.
+func (l longSettlement) allowReport() {
+	if at := l.s.at; l.request != nil {
+		i := slices.Index(at.settling, l.request.Number)
+		at.settling = slices.Delete(at.settling, i, i+1)
+		l.s.q.e.control.report(at)
+	}
+}
+
+// continueSettling works on the queue's long settlements for as long as proceed returns true. It reports whether any are left.
+func (q *queueRuntime) continueSettling(proceed func() bool) bool {
+	for len(q.settling) > 0 {
+		q.UnackedChanged()
+		if !q.settling[0].advance(proceed) {
+			return true
+		}
+		q.settling[0].allowReport()
+		q.settling = q.settling[1:]
+	}
+	q.settling = nil
+	return false
+}
+
+// dropSettling forgets the long settlements of a deleted queue.
+func (q *queueRuntime) dropSettling() {
+	for _, l := range q.settling {
+		l.allowReport()
+	}
+	q.settling = nil
+}
