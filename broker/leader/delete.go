@@ -112,9 +112,12 @@ func (q *queueRuntime) mayDeadLetter() bool {
 	if !q.settings.DeadLetters {
 		return false
 	}
-	return q.hasPostponed() || len(q.settling) > 0 || (q.msgs.Leaving() && slices.ContainsFunc(q.e.control.Uncommitted(), func(s control.Settlement) bool {
+	if q.hasPostponed() || len(q.settling) > 0 {
+		return true
+	}
+	return q.msgs.Leaving() && slices.ContainsFunc(q.e.control.Uncommitted(), func(s control.Settlement) bool {
 		return s.Queue == q.id && s.Fate != control.Acked && s.Fate != control.Skipped
-	}))
+	})
 }
 
 // awaitForwarded runs f when the queue has no messages on their way to other queues, or at the deadline.
