@@ -25,7 +25,26 @@ func withCluster(ctx context.Context, r *run, o cluster.Options, do func(*cluste
 }
 
 // withDisks is like withCluster, but gives node i a separate file system of size sizes[i]. Any further nodes use the default file system.
-func withDisks(ctx context.Context, r *run, o cluster.Options, sizes []string, do func(*cluster.Warren, []*disk) error) (err error) {
+func withDisks(ctx context.Context, r *run, o cluster.Options, sizes []string, do func(*cluster.Warren, []*disk) error) error {
+	return withStoppedCluster(r, o, func(w *cluster.Warren) (err error) {
+		var disks []*disk
+		for i, size := range sizes {
+			d, mountErr := mount(ctx, w.Nodes[i].Dir, size)
+			if mountErr != nil {
+				return mountErr
+			}
+			defer func() { err = errors.Join(err, w.Nodes[i].Kill(), d.unmount()) }()
+			disks = append(disks, d)
+		}
+		if err := limited(ctx, startLimit, w.Serve); err != nil {
+			return fmt.Errorf("start the cluster: %w", err)
+		}
+		return do(w, disks)
+	})
+}
+
+// withStoppedCluster is like withCluster, but leaves it to do() to start the nodes.
+func withStoppedCluster(r *run, o cluster.Options, do func(*cluster.Warren) error) (err error) {
 	w, err := cluster.New(o)
 	if err != nil {
 		return fmt.Errorf("create the cluster: %w", err)
@@ -37,19 +56,7 @@ func withDisks(ctx context.Context, r *run, o cluster.Options, sizes []string, d
 		}
 		err = errors.Join(err, w.Close())
 	}()
-	var disks []*disk
-	for i, size := range sizes {
-		d, mountErr := mount(ctx, w.Nodes[i].Dir, size)
-		if mountErr != nil {
-			return mountErr
-		}
-		defer func() { err = errors.Join(err, w.Nodes[i].Kill(), d.unmount()) }()
-		disks = append(disks, d)
-	}
-	if err := limited(ctx, startLimit, w.Serve); err != nil {
-		return fmt.Errorf("start the cluster: %w", err)
-	}
-	if err := do(w, disks); err != nil {
+	if err := do(w); err != nil {
 		return err
 	}
 	return panicked(w.Nodes)

@@ -42,6 +42,9 @@ func proofs() []proof {
 		{"queues", "20,000 replicated queues: declares per second, a killed node, a cold start, idle CPU and memory (-n: twenty thousands)", 15 * time.Minute, queues},
 		{"definitions", "1,000,000 idle replicated queues and 1,000,000 bindings: memory for each, and a restart in a minute (-n: fifty thousands)", 20 * time.Minute, manyDefinitions},
 		{"lists", "the first page of 100,000 queues in 1 s, later ones in 200 ms, a scrape in 100 ms (-n: hundreds of thousands)", 15 * time.Minute, lists},
+		{"monitored", "10,000 busy queues and 20,000 channels in 512 MiB nodes, monitored through a rolling restart: no kill, alarm or loss (needs cgroups; -n: thousands of queues)", 15 * time.Minute, monitored},
+		{"requestcost", "the CPU time to read one queue over HTTP and to declare one, among 1,000 and 10,000 queues, beside RabbitMQ (-n: thousands of queues)", 20 * time.Minute, requestCost},
+		{"sizing", "the memory of a queue, a binding, a channel, a consumer, an MQTT session and a connection (-n: thousands of each)", 10 * time.Minute, sizing},
 		{"retained", "1,000,000 retained MQTT topics: memory, an HTTP listing, and disk writes compared with queued messages (-n: hundreds of thousands)", 10 * time.Minute, retainedTopics},
 		{"backlog", "10,000,000 messages in one queue, then drained in order: memory, disk, drain rate, start (-n: millions)", 2 * time.Hour, backlog},
 		{"spill", "10 GB in one non-durable queue, then drained in order: memory, disk, round trips on the same node (-n: GB)", time.Hour, spill},
@@ -132,6 +135,9 @@ func main() {
 // errFailed means that the failure has already been printed.
 var errFailed = errors.New("proof failed")
 
+// errSkipped makes a proof report SKIP even if it was run by name.
+var errSkipped = errors.New("cannot run here")
+
 func command(ctx context.Context, args []string, out io.Writer) error {
 	if spec := os.Getenv(fleetVariable); spec != "" {
 		return runFleet(ctx, spec, out)
@@ -204,7 +210,7 @@ func one(ctx context.Context, p proof, r *run) error {
 	switch {
 	case err == nil:
 		r.printf("proof %s: ok", p.name)
-	case r.skip && errors.Is(err, testbed.ErrUnsupported):
+	case errors.Is(err, errSkipped), r.skip && errors.Is(err, testbed.ErrUnsupported):
 		r.printf("proof %s: SKIP %v", p.name, err)
 	default:
 		r.printf("proof %s: FAIL %s", p.name, strings.ReplaceAll(err.Error(), "\n", "\n    "))

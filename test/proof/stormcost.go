@@ -12,8 +12,8 @@ import (
 type loadCost struct{ elapsed, nodeCPU, clientCPU time.Duration }
 
 // measureCost runs a load and returns its cost.
-func measureCost(w *cluster.Warren, load func() error) (loadCost, error) {
-	meter := w.Meter()
+func measureCost(nodes *cluster.Set, load func() error) (loadCost, error) {
+	meter := nodes.Meter()
 	nodesBefore, clientsBefore, err := readCPU(meter)
 	if err != nil {
 		return loadCost{}, err
@@ -22,8 +22,8 @@ func measureCost(w *cluster.Warren, load func() error) (loadCost, error) {
 	if err := load(); err != nil {
 		return loadCost{}, err
 	}
-	nodes, clients, err := readCPU(meter)
-	return loadCost{elapsed: time.Since(began), nodeCPU: nodes - nodesBefore, clientCPU: clients - clientsBefore}, err
+	nodesAfter, clients, err := readCPU(meter)
+	return loadCost{elapsed: time.Since(began), nodeCPU: nodesAfter - nodesBefore, clientCPU: clients - clientsBefore}, err
 }
 
 // readCPU returns the CPU time that the nodes and this process have used since they started.

@@ -57,7 +57,7 @@ func connectDevices(ctx context.Context, r *run) error {
 func whileDeclaring(ctx context.Context, r *run, w *cluster.Warren, outcome string, step func() error) error {
 	return withChannel(ctx, w.Nodes[0].AMQP, time.Minute, func(ch *amqp.Channel) error {
 		var slowest time.Duration
-		used, err := measureCost(w, func() (err error) {
+		used, err := measureCost(&w.Set, func() (err error) {
 			result := make(chan error, 1)
 			go func() { result <- step() }()
 			slowest, err = declareUntil(ch, func() bool { return len(result) > 0 })

@@ -56,7 +56,7 @@ func (l *loadRounds) run(ctx context.Context, count, concurrency int, interval t
 
 func (l *loadRounds) measure(requests []func() error, concurrency int, interval time.Duration) (result roundResult, err error) {
 	result.requests = len(requests)
-	result.loadCost, err = measureCost(l.cluster, func() error {
+	result.loadCost, err = measureCost(&l.cluster.Set, func() error {
 		var started, completed atomic.Int64
 		began := time.Now()
 		return sendAll(len(requests), concurrency, interval, func(i int) error {
