@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/pattern"
@@ -15,6 +16,21 @@ type Set struct{ ranked []compiled }
 type compiled struct {
 	policy  *Policy
 	pattern *pattern.Pattern
+	prefix  string // see literalPrefix
+	kinds   uint8  // bit k is set if the policy applies to Kind k
+}
+
+func (c *compiled) matches(k Kind, name string) bool {
+	return c.kinds&(1<<k) != 0 && strings.HasPrefix(name, c.prefix) && c.pattern.Match(name)
+}
+
+func (p *Policy) kinds() (bits uint8) {
+	for k := range Exchange + 1 {
+		if p.appliesTo(k) {
+			bits |= 1 << k
+		}
+	}
+	return bits
 }
 
 // NewSet builds a Set from policies in any order. An invalid pattern matches nothing. Use Check to reject invalid patterns.
@@ -25,7 +41,7 @@ func NewSetAt(cluster uint64, policies []*Policy) Set {
 	s := Set{ranked: make([]compiled, 0, len(policies))}
 	for _, p := range policies {
 		if re, err := compileAt(cluster, p.Pattern); err == nil {
-			s.ranked = append(s.ranked, compiled{p, re})
+			s.ranked = append(s.ranked, compiled{p, re, literalPrefix(p.Pattern), p.kinds()})
 		}
 	}
 	slices.SortFunc(s.ranked, func(a, b compiled) int { return byRank(a.policy, b.policy) })
@@ -58,8 +74,8 @@ func compileAt(cluster uint64, expression string) (*pattern.Pattern, error) {
 
 // Match returns the effective policy for a queue or exchange, or nil. The highest priority wins. On a tie, the name that sorts first wins.
 func (s Set) Match(k Kind, name string) *Policy {
-	for _, c := range s.ranked {
-		if c.policy.appliesTo(k) && c.pattern.Match(name) {
+	for i := range s.ranked {
+		if c := &s.ranked[i]; c.matches(k, name) {
 			return c.policy
 		}
 	}
@@ -101,7 +117,7 @@ func KindOf(args map[string]any) Kind {
 // MatchAll returns every policy that matches a queue or exchange. The first is the result of Match, and overrides the others.
 func (s Set) MatchAll(k Kind, name string) (list []*Policy) {
 	for _, c := range s.ranked {
-		if c.policy.appliesTo(k) && c.pattern.Match(name) {
+		if c.matches(k, name) {
 			list = append(list, c.policy)
 		}
 	}

@@ -18,7 +18,7 @@ func (t *Topology) SetLevel(n uint64) (changes []Change) {
 	rematch := (t.level < level.Second) != (n < level.Second) // level 2 changes how policy patterns match
 	third := t.level < level.Third && n >= level.Third
 	before := t.level
-	t.level = n
+	t.level, t.prepared = n, nil
 	for _, name := range t.VHosts() {
 		if v := t.vhosts[name]; rematch && len(v.policies.user.byName)+len(v.policies.operator.byName) > 0 {
 			changes = append(changes, t.policiesChanged(v)...)

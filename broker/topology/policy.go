@@ -61,10 +61,17 @@ func (r *rules) sorted() []*policy.Policy {
 	return list
 }
 
-// enter computes and stores a queue's effective policies.
-func (p *policies) enter(q *Queue) {
-	f := effectivePolicies{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
-	if f == (effectivePolicies{}) || q.aside {
+// ofQueue matches a queue against all policies.
+func (p *policies) ofQueue(q *Queue) effectivePolicies {
+	if q.aside {
+		return effectivePolicies{}
+	}
+	return effectivePolicies{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
+}
+
+// store sets a queue's effective policies.
+func (p *policies) store(q *Queue, f effectivePolicies) {
+	if f == (effectivePolicies{}) {
 		p.leave(q)
 		return
 	}
@@ -102,93 +109,50 @@ func (q *Queue) kind() policy.Kind {
 	return policy.KindOf(q.Arguments)
 }
 
-func (t *Topology) setPolicy(c SetPolicy) (Result, error) {
+// checkPolicyCommand validates SetPolicy or ClearPolicy.
+func (t *Topology) checkPolicyCommand(c Command) (replacement, error) {
+	if set, ok := c.(SetPolicy); ok {
+		return t.checkSetPolicy(set)
+	}
+	return t.checkClearPolicy(c.(ClearPolicy))
+}
+
+func (t *Topology) checkSetPolicy(c SetPolicy) (replacement, error) {
 	v, err := t.vhost(c.VHost)
 	if err != nil {
-		return Result{}, err
+		return replacement{}, err
 	}
 	p := c.Policy
 	if p.Name == "" {
-		return Result{}, refuse(ErrPreconditionFailed, "policy name cannot be empty")
+		return replacement{}, refuse(ErrPreconditionFailed, "policy name cannot be empty")
 	}
 	if !valid(p.Definition, 0) {
-		return Result{}, refuse(ErrPreconditionFailed, "policy '%s' has a definition that is no JSON", p.Name)
+		return replacement{}, refuse(ErrPreconditionFailed, "policy '%s' has a definition that is no JSON", p.Name)
 	}
 	if err := cmp.Or(policy.Check(&p, c.Operator), policy.CheckLevel(&p, t.level)); err != nil {
-		return Result{}, &Error{Kind: ErrPreconditionFailed, Text: err.Error()}
+		return replacement{}, &Error{Kind: ErrPreconditionFailed, Text: err.Error()}
 	}
-	old := v.policies.rules(c.Operator).byName[p.Name]
-	if old != nil && samePolicy(old, &p) {
-		return Result{}, nil
-	}
-	return Result{Changes: t.replacePolicy(v, c.Operator, old, &p)}, nil
+	return replacement{v, c.Operator, v.policies.rules(c.Operator).byName[p.Name], &p}, nil
 }
 
-func samePolicy(a, b *policy.Policy) bool {
-	return a.Pattern == b.Pattern && a.ApplyTo == b.ApplyTo && a.Priority == b.Priority && sameJSON(a.Definition, b.Definition)
-}
-
-func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
+func (t *Topology) checkClearPolicy(c ClearPolicy) (replacement, error) {
 	v, err := t.vhost(c.VHost)
 	if err != nil {
-		return Result{}, err
+		return replacement{}, err
 	}
 	old := v.policies.rules(c.Operator).byName[c.Name]
 	if old == nil {
-		return Result{}, refuse(ErrNotFound, "Parameter does not exist") // same text as RabbitMQ, which stores policies as parameters
+		return replacement{}, refuse(ErrNotFound, "Parameter does not exist") // same text as RabbitMQ, which stores policies as parameters
 	}
-	return Result{Changes: t.replacePolicy(v, c.Operator, old, nil)}, nil
+	return replacement{v, c.Operator, old, nil}, nil
 }
 
-// replacePolicy adds, changes or removes one policy, so old or now may be nil. Only the objects that one of the two matches can change.
-func (t *Topology) replacePolicy(v *vhost, operator bool, old, now *policy.Policy) []Change {
-	r := v.policies.rules(operator)
-	if old != nil {
-		delete(r.byName, old.Name)
+// samePolicy compares two policies, of which either may be nil.
+func samePolicy(a, b *policy.Policy) bool {
+	if a == nil || b == nil {
+		return a == b
 	}
-	if now != nil {
-		v.policies.add(operator, now)
-	}
-	r.set = r.set.Replace(t.level, old, now)
-	both := policy.NewSetAt(t.level, slices.DeleteFunc([]*policy.Policy{old, now}, func(p *policy.Policy) bool { return p == nil }))
-	return t.rematch(v, func(k policy.Kind, name string) bool { return both.Match(k, name) != nil })
-}
-
-// policiesChanged recomputes the effective policies of all objects in a vhost, and returns the resulting changes.
-func (t *Topology) policiesChanged(v *vhost) []Change {
-	v.policies.rank(t.level)
-	return t.rematch(v, func(policy.Kind, string) bool { return true })
-}
-
-// rematch recomputes the effective policies of the affected objects from the compiled policies, and returns the resulting changes.
-func (t *Topology) rematch(v *vhost, affected func(k policy.Kind, name string) bool) []Change {
-	t.revisions++
-	changes := []Change{{Kind: PoliciesChanged, VHost: v.name}}
-	for q := range v.sorted.Ascend {
-		if !affected(q.kind(), q.Name) {
-			continue
-		}
-		before := t.Settings(q)
-		v.policies.enter(q)
-		if t.Settings(q) != before {
-			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: q})
-		}
-	}
-	for _, x := range t.Exchanges(v.name) {
-		if !affected(policy.Exchange, x.Name) {
-			continue
-		}
-		name, ok := v.policies.alternate(x)
-		deduplication := v.exchangeDeduplication(x)
-		if name == x.alternate && ok == x.hasAlternate && deduplication == x.deduplication {
-			continue
-		}
-		now := *x // copy, because readers may still hold the old value
-		now.alternate, now.hasAlternate, now.deduplication = name, ok, deduplication
-		v.exchanges[x.Name] = &now
-		changes = append(changes, Change{Kind: ExchangeChanged, VHost: v.name, Exchange: &now})
-	}
-	return changes
+	return a.Name == b.Name && a.Pattern == b.Pattern && a.ApplyTo == b.ApplyTo && a.Priority == b.Priority && sameJSON(a.Definition, b.Definition)
 }
 
 // Settings computes a queue's effective settings from its arguments, policy and operator policy. A hidden queue gets its settings from the
@@ -208,7 +172,12 @@ func (t *Topology) settingsAt(at uint64, q *Queue) queue.Settings {
 		return base
 	}
 	user, operator := t.QueuePolicies(q)
-	s, in := base, q.inputs(at, user, operator)
+	return q.settings(at, effectivePolicies{user, operator})
+}
+
+// settings resolves the settings of an ordinary queue under the given policies.
+func (q *Queue) settings(at uint64, f effectivePolicies) queue.Settings {
+	s, in := queue.Settings{VHost: q.VHost, Name: q.Name, Paused: q.Paused}, q.inputs(at, f.user, f.operator)
 	in.Apply(&s)
 	s.Deduplication = in.Deduplication()
 	if q.aside && !s.Stream {
@@ -217,7 +186,7 @@ func (t *Topology) settingsAt(at uint64, q *Queue) queue.Settings {
 	return s
 }
 
-// inputs returns what decides q's settings at a cluster level. Either policy may be nil.
+// inputs returns what decides q's settings at a cluster level. Either policy may be nil. A new input must be added to comparison too.
 func (q *Queue) inputs(at uint64, user, operator *policy.Policy) setting.Inputs {
 	in := setting.Of(q.Arguments, nil, nil)
 	if user != nil {
@@ -255,9 +224,17 @@ func (t *Topology) GroupSizes() map[uint64]int {
 		if !v.policies.hasKey(policy.TargetGroupSize) {
 			continue
 		}
+		requested := make(map[effectivePolicies]int)
 		for id, f := range v.policies.effective {
-			q := t.byID[id]
-			if size := policy.TargetSize(f.user, f.operator); q.Group != 0 && !q.Stream() && size > sizes[q.Group] {
+			size, known := requested[f]
+			if !known {
+				size = policy.TargetSize(f.user, f.operator)
+				requested[f] = size
+			}
+			if size == 0 {
+				continue
+			}
+			if q := t.byID[id]; q.Group != 0 && size > sizes[q.Group] && !q.Stream() {
 				sizes[q.Group] = size
 			}
 		}

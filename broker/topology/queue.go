@@ -204,7 +204,8 @@ func (t *Topology) keep(v *vhost, q *Queue) {
 	} else {
 		v.queues[q.Name] = q
 		v.sorted.ReplaceOrInsert(q)
-		v.policies.enter(q)
+		v.policies.store(q, v.policies.ofQueue(q))
+		t.outdatePrepared(v, q)
 		if IsReplyQueue(q.Name) {
 			v.replies++
 		}
@@ -227,6 +228,7 @@ func (t *Topology) forget(q *Queue) {
 		delete(v.queues, q.Name)
 		v.sorted.Delete(q)
 		v.policies.leave(q)
+		t.outdatePrepared(v, q)
 		if IsReplyQueue(q.Name) {
 			v.replies--
 		}

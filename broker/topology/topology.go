@@ -44,6 +44,9 @@ type Topology struct {
 
 	level     uint64 // the cluster level; not in snapshots, see SetLevel
 	revisions uint64 // not replicated; see Revisions
+	work      uint64 // not replicated; see Work
+
+	prepared *policyPlan // not replicated; see Prepare
 
 	appliedIndex uint64 // the last applied log index; not in snapshots, see SetAppliedIndex
 
@@ -137,10 +140,8 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.deleteVHost(c)
 	case SetVHostLimits:
 		return t.setVHostLimits(c)
-	case SetPolicy:
-		return t.setPolicy(c)
-	case ClearPolicy:
-		return t.clearPolicy(c)
+	case SetPolicy, ClearPolicy:
+		return t.changePolicy(c)
 	case SetParameter:
 		return t.setParameter(c)
 	case SetPausedParameter:

@@ -1,7 +1,9 @@
 package topology
 
 import (
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/google/btree"
 
@@ -119,6 +121,13 @@ func (v *vhost) appendQueues(list []*Queue) []*Queue {
 		list = append(list, q)
 	}
 	return list
+}
+
+// queuesWithPrefix yields the ordinary queues whose names begin with prefix, sorted by name.
+func (v *vhost) queuesWithPrefix(prefix string) iter.Seq[*Queue] {
+	return func(yield func(*Queue) bool) {
+		v.sorted.AscendGreaterOrEqual(&Queue{Name: prefix}, func(q *Queue) bool { return strings.HasPrefix(q.Name, prefix) && yield(q) })
+	}
 }
 
 // addVHost creates a vhost with its predeclared exchanges, and appends a Change for each new object.

@@ -1,0 +1,245 @@
+package topology
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/policy"
+)
+
+const (
+	// maxOutdated is the number of queues that may change between Prepare and Apply. Beyond it, Apply starts from scratch.
+	maxOutdated = 64
+	// maxComparisons limits the memory of a settingsComparer.
+	maxComparisons = 1024
+	// compileWork is the Work of validating and compiling a policy.
+	compileWork = 64
+	// settingsWork is the Work of resolving a queue's settings.
+	settingsWork = 8
+	// policiesPerWork is the number of policies that a name is matched against in one unit of Work. Most fail at their prefix.
+	policiesPerWork = 4
+)
+
+// Prepare does the slow part of an encoded command in advance, so that Apply holds the caller's exclusive lock only briefly. It reports
+// whether the command has such a part, as the change of a policy has. Prepare may run concurrently with reads, but not with itself or with
+// a change. It never affects a result, even if other commands come first or the command is never applied.
+func (t *Topology) Prepare(encoded []byte) bool {
+	if len(encoded) < 2 || (encoded[1] != kindSetPolicy && encoded[1] != kindClearPolicy) {
+		return false
+	}
+	c, err := DecodeCommand(encoded)
+	if err != nil {
+		return false // the caller gets the error when it decodes the command for Apply
+	}
+	r, err := t.checkPolicyCommand(c)
+	if err != nil || r.changesNothing() {
+		return false // Apply returns the error
+	}
+	t.prepared = t.planReplacement(r)
+	return true
+}
+
+// Work returns the work that commands have done apart from making their Changes. One unit is about the cost of examining one queue.
+// Snapshots omit this number, so only values from the same Topology are comparable. Work must not run concurrently with Prepare.
+func (t *Topology) Work() uint64 { return t.work }
+
+// replacement adds, changes or removes one policy, so old or now may be nil.
+type replacement struct {
+	v        *vhost
+	operator bool
+	old, now *policy.Policy
+}
+
+func (r replacement) changesNothing() bool { return samePolicy(r.old, r.now) }
+
+// policyPlan is a replacement with its effects on the queues. Computing it only reads the definitions.
+type policyPlan struct {
+	replacement
+	set      policy.Set // the policies after the change
+	added    policy.Set // only the new policy
+	both     policy.Set // the old and the new policy; objects that neither matches cannot change
+	comparer settingsComparer
+	moves    []move   // sorted by queue name
+	outdated []string // the names of the queues that were added, revised or removed after moves was computed
+}
+
+// move gives a queue other effective policies.
+type move struct {
+	queue   *Queue
+	to      effectivePolicies
+	changed bool // whether the queue's settings change
+}
+
+func (t *Topology) planReplacement(r replacement) *policyPlan {
+	p := &policyPlan{replacement: r, comparer: settingsComparer{t: t}}
+	current := r.v.policies.rules(r.operator)
+	p.set, p.added = current.set.Replace(t.level, r.old, r.now), policy.Set{}.Replace(t.level, nil, r.now)
+	p.both = p.added.Replace(t.level, nil, r.old)
+	t.work += compileWork + uint64(len(current.byName)/policiesPerWork)
+	for q := range r.v.queuesWithPrefix(p.both.Prefix()) {
+		if m, ok := t.moveOf(p, q); ok {
+			p.moves = append(p.moves, m)
+		}
+	}
+	return p
+}
+
+// moveOf returns false if q keeps its effective policies. Unless q loses the old policy, only the new policy can take over.
+func (t *Topology) moveOf(p *policyPlan, q *Queue) (move, bool) {
+	t.work++
+	from := p.v.policies.effective[q.ID]
+	to := from
+	winner := &to.user
+	if p.operator {
+		winner = &to.operator
+	}
+	switch {
+	case q.aside:
+	case *winner != nil && *winner == p.old:
+		t.work += uint64(len(p.v.policies.rules(p.operator).byName) / policiesPerWork)
+		*winner = p.set.Match(q.kind(), q.Name)
+	case p.now != nil && (*winner == nil || p.now.Outranks(*winner)):
+		*winner = cmp.Or(p.added.Match(q.kind(), q.Name), *winner)
+	}
+	if to == from {
+		return move{}, false
+	}
+	return move{q, to, p.comparer.differ(q, from, to)}, true
+}
+
+// outdatePrepared must be called when an ordinary queue is added, revised or removed.
+func (t *Topology) outdatePrepared(v *vhost, q *Queue) {
+	switch p := t.prepared; {
+	case p == nil || p.v != v:
+	case len(p.outdated) == maxOutdated:
+		t.prepared = nil
+	default:
+		p.outdated = append(p.outdated, q.Name)
+	}
+}
+
+// takePlan returns the effects of r on the current queues. It uses the result of Prepare if that is for r.
+func (t *Topology) takePlan(r replacement) *policyPlan {
+	p := t.prepared
+	t.prepared = nil
+	if p == nil || p.v != r.v || p.operator != r.operator || p.old != r.old || !samePolicy(p.now, r.now) {
+		return t.planReplacement(r)
+	}
+	for _, name := range p.outdated {
+		i, found := slices.BinarySearchFunc(p.moves, name, func(m move, name string) int { return strings.Compare(m.queue.Name, name) })
+		if found {
+			p.moves = slices.Delete(p.moves, i, i+1)
+		}
+		if q := p.v.queues[name]; q != nil {
+			if m, ok := t.moveOf(p, q); ok {
+				p.moves = slices.Insert(p.moves, i, m)
+			}
+		}
+	}
+	return p
+}
+
+// changePolicy applies SetPolicy or ClearPolicy.
+func (t *Topology) changePolicy(c Command) (Result, error) {
+	r, err := t.checkPolicyCommand(c)
+	if err != nil || r.changesNothing() {
+		return Result{}, err
+	}
+	p, v := t.takePlan(r), r.v
+	rules := v.policies.rules(p.operator)
+	if p.old != nil {
+		delete(rules.byName, p.old.Name)
+	}
+	if p.now != nil {
+		v.policies.add(p.operator, p.now)
+	}
+	rules.set = p.set
+	t.revisions++
+	changes := append(make([]Change, 0, 1+len(p.moves)), Change{Kind: PoliciesChanged, VHost: v.name})
+	for _, m := range p.moves {
+		v.policies.store(m.queue, m.to)
+		if m.changed {
+			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: m.queue})
+		}
+	}
+	t.work += uint64(len(p.moves))
+	affected := func(x *Exchange) bool { return p.both.Match(policy.Exchange, x.Name) != nil }
+	return Result{Changes: t.rematchExchanges(v, affected, changes)}, nil
+}
+
+// policiesChanged compiles all policies of a vhost, recomputes the effective policies of all its objects, and returns the resulting changes.
+func (t *Topology) policiesChanged(v *vhost) []Change {
+	t.prepared = nil
+	v.policies.rank(t.level)
+	t.revisions++
+	count := len(v.policies.user.byName) + len(v.policies.operator.byName)
+	t.work += uint64(count*compileWork + len(v.queues)*(1+count/policiesPerWork))
+	changes, comparer := []Change{{Kind: PoliciesChanged, VHost: v.name}}, settingsComparer{t: t}
+	for q := range v.sorted.Ascend {
+		from, to := v.policies.effective[q.ID], v.policies.ofQueue(q)
+		if from == to {
+			continue
+		}
+		v.policies.store(q, to)
+		if comparer.differ(q, from, to) {
+			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: q})
+		}
+	}
+	return t.rematchExchanges(v, func(*Exchange) bool { return true }, changes)
+}
+
+// rematchExchanges applies the compiled policies to the affected exchanges, and appends the changes in the order of their names.
+func (t *Topology) rematchExchanges(v *vhost, affected func(*Exchange) bool, changes []Change) []Change {
+	t.work += uint64(len(v.exchanges))
+	first := len(changes)
+	for _, x := range v.exchanges {
+		if !affected(x) {
+			continue
+		}
+		name, ok := v.policies.alternate(x)
+		deduplication := v.exchangeDeduplication(x)
+		if name == x.alternate && ok == x.hasAlternate && deduplication == x.deduplication {
+			continue
+		}
+		now := *x // copy, because readers may still hold the old value
+		now.alternate, now.hasAlternate, now.deduplication = name, ok, deduplication
+		v.exchanges[x.Name] = &now
+		changes = append(changes, Change{Kind: ExchangeChanged, VHost: v.name, Exchange: &now})
+	}
+	slices.SortFunc(changes[first:], func(a, b Change) int { return strings.Compare(a.Exchange.Name, b.Exchange.Name) })
+	return changes
+}
+
+// settingsComparer finds out whether other policies change a queue's settings. Resolving settings is slow, and most queues have the same
+// arguments and policies as many others, so it remembers its results.
+type settingsComparer struct {
+	t     *Topology
+	known map[comparison]bool
+}
+
+// comparison holds everything that decides whether the settings differ. See Queue.inputs.
+type comparison struct {
+	from, to                        effectivePolicies
+	arguments                       any // the address of the table, which equal tables usually share; see sharedArguments
+	sinceLevel3, sinceLevel4, aside bool
+}
+
+func (c *settingsComparer) differ(q *Queue, from, to effectivePolicies) bool {
+	key := comparison{from: from, to: to, sinceLevel3: q.sinceLevel3, sinceLevel4: q.sinceLevel4, aside: q.aside}
+	if len(q.Arguments) > 0 {
+		key.arguments = reflect.ValueOf(q.Arguments).UnsafePointer()
+	}
+	differ, known := c.known[key]
+	if known {
+		return differ
+	}
+	c.t.work += 2 * settingsWork
+	differ = q.settings(c.t.level, from) != q.settings(c.t.level, to)
+	if c.known == nil || len(c.known) == maxComparisons {
+		c.known = make(map[comparison]bool)
+	}
+	c.known[key] = differ
+	return differ
+}
