@@ -175,10 +175,17 @@ func TestRoutingTableAndCacheMatchAModelAfterRandomChanges(t *testing.T) {
 				f.apply(c)
 				f.apply(topology.DeclareVHost{VHost: topology.VHost{Name: "/"}})
 			}
-			if res, err := f.top.Apply(c); err == nil {
-				f.table.Apply(res.Changes)
-				changed += len(res.Changes)
+			var entry []topology.Change // a log entry can have several commands
+			for next := c; ; next = randomChange(r) {
+				if res, err := f.top.Apply(next); err == nil {
+					entry = append(entry, res.Changes...)
+				}
+				if f.top.VHost("/") != nil && r.IntN(3) > 0 {
+					break
+				}
 			}
+			f.table.Apply(entry)
+			changed += len(entry)
 			if i%500 == 499 { // rebuild the table from scratch
 				f.table.Apply(f.top.Contents())
 			}

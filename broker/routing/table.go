@@ -62,6 +62,8 @@ type vhost struct {
 	// alternates groups exchanges by the name of their alternate exchange. The alternate exchange need not exist.
 	alternates map[string][]*exchange
 	selective  subscriptions
+	// pending lists the exchanges whose upstream exchanges must be invalidated before Table.Apply releases the lock.
+	pending []*exchange
 }
 
 // exchange is an exchange with its bindings. The table's lock guards all fields except generation.
@@ -97,21 +99,52 @@ func (t *Table) Apply(changes []topology.Change) {
 	if len(changes) == 0 {
 		return
 	}
+	needed := neededChanges(changes)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i := range changes {
-		t.apply(&changes[i])
+	touched := make(map[*vhost]struct{})
+	for _, c := range slices.Backward(needed) {
+		if v := t.apply(c); v != nil {
+			touched[v] = struct{}{}
+		}
+	}
+	for v := range touched {
+		v.invalidateChanged()
 	}
 	t.version.Add(1)
 }
 
-func (t *Table) apply(c *topology.Change) {
+// neededChanges returns the changes that the table must apply, last first. Publishers wait while it does, so the result omits what does not
+// affect routing, and the parts of a virtual host or an exchange that is removed next.
+func neededChanges(changes []topology.Change) (needed []*topology.Change) {
+	var vhost, exchange *topology.Change // the removal that follows the current change, with only its own parts between
+	for i := len(changes) - 1; i >= 0; i-- {
+		c := &changes[i]
+		switch {
+		case c.Kind == topology.QueueChanged, vhost != nil && c.VHost == vhost.VHost:
+			continue
+		case c.Kind == topology.VHostRemoved:
+			vhost, exchange = c, nil
+		case c.Kind == topology.ExchangeRemoved:
+			vhost, exchange = nil, c
+		case c.Kind != topology.BindingRemoved || exchange == nil || c.VHost != exchange.VHost:
+			vhost, exchange = nil, nil
+		case c.Binding.Source == exchange.Exchange.Name && !c.Binding.ToExchange:
+			continue
+		}
+		needed = append(needed, c)
+	}
+	return needed
+}
+
+// apply returns the virtual host that it has changed, or nil.
+func (t *Table) apply(c *topology.Change) *vhost {
 	if c.Kind == topology.Reset {
 		for _, v := range t.vhosts {
 			v.invalidate()
 		}
 		clear(t.vhosts)
-		return
+		return nil
 	}
 	v := t.vhosts[c.VHost]
 	if v == nil {
@@ -147,6 +180,7 @@ func (t *Table) apply(c *topology.Change) {
 	case topology.BindingRemoved:
 		v.bind(c, false)
 	}
+	return v
 }
 
 func (v *vhost) addExchange(def *topology.Exchange) {
@@ -265,24 +299,31 @@ func (x *exchange) indexFor(b *topology.Binding) matcher {
 	return x.matcher
 }
 
-// changed invalidates the cached routes of x and of every exchange upstream of it.
+// changed invalidates the cached routes of x. It leaves the exchanges upstream of x to invalidateChanged, so that many changes visit them
+// only once.
 func (v *vhost) changed(x *exchange) {
-	if len(x.sources) == 0 && len(v.alternates[x.definition.Name]) == 0 {
-		x.generation.Add(1)
+	x.generation.Add(1)
+	hasUpstream := len(x.sources) > 0 || len(v.alternates[x.definition.Name]) > 0
+	if hasUpstream && (len(v.pending) == 0 || v.pending[len(v.pending)-1] != x) {
+		v.pending = append(v.pending, x)
+	}
+}
+
+// invalidateChanged invalidates the cached routes of every exchange upstream of the changed ones. An exchange that was connected or
+// disconnected in the meantime has changed itself.
+func (v *vhost) invalidateChanged() {
+	if len(v.pending) == 0 {
 		return
 	}
-	seen := map[*exchange]bool{x: true}
-	for work := []*exchange{x}; len(work) > 0; work = work[1:] {
-		y := work[0]
-		y.generation.Add(1)
-		for _, behind := range [][]*exchange{y.sources, v.alternates[y.definition.Name]} {
-			for _, z := range behind {
-				if !seen[z] {
-					seen[z] = true
-					work = append(work, z)
-				}
-			}
+	work, seen := v.pending, make(map[*exchange]bool)
+	for v.pending = nil; len(work) > 0; work = work[1:] {
+		x := work[0]
+		if seen[x] {
+			continue
 		}
+		seen[x] = true
+		x.generation.Add(1)
+		work = append(append(work, x.sources...), v.alternates[x.definition.Name]...)
 	}
 }
 
