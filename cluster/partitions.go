@@ -54,8 +54,8 @@ func countPartitions(t *topology.Topology, q *topology.Queue) partitionCounts {
 		return nil
 	}
 	counts := make(partitionCounts)
-	for _, other := range t.Queues(q.VHost) {
-		if strings.HasPrefix(other.Name, exchange) && superStreamOf(t, other) == exchange {
+	for other := range t.EachQueueWithPrefix(q.VHost, exchange+"-") {
+		if superStreamOf(t, other) == exchange {
 			counts[other.Group]++
 		}
 	}

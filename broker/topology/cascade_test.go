@@ -176,6 +176,7 @@ func checkIndexes(t testing.TB, top *Topology) {
 			}
 		}
 	}
+	checkCounts(t, top)
 	count := func(i index) (n int) {
 		for _, m := range i {
 			n += len(m)
@@ -185,6 +186,28 @@ func checkIndexes(t testing.TB, top *Topology) {
 	if len(top.byID) != queues || count(top.owned) != owned || count(top.homes) != homed {
 		t.Fatalf("%d queues, %d by id; %d owned, %d by owner; %d homed, %d by home",
 			queues, len(top.byID), owned, count(top.owned), homed, count(top.homes))
+	}
+}
+
+// checkCounts compares the running counts and the index of parameters with a scan.
+func checkCounts(t testing.TB, top *Topology) {
+	t.Helper()
+	var used usage
+	for _, v := range top.vhosts {
+		used.queues, used.exchanges = used.queues+v.countedQueues(), used.exchanges+len(v.exchanges)
+	}
+	links := 0
+	for key := range top.parameters {
+		if !top.parameterKeys.Has(key) || top.hasScope(key.vhost) != nil {
+			t.Fatalf("parameter %+v is not indexed, or has no vhost", key)
+		}
+		if IsLink(key.component) {
+			links++
+		}
+	}
+	if top.used != used || top.linkCount != links || top.parameterKeys.Len() != len(top.parameters) {
+		t.Fatalf("counted %+v, %d links and %d parameters, want %+v, %d and %d",
+			top.used, top.linkCount, top.parameterKeys.Len(), used, links, len(top.parameters))
 	}
 }
 

@@ -140,7 +140,7 @@ func (t *Topology) ChangesNothing(c Command) bool {
 		q := t.Queue(c.VHost, c.Name)
 		return q == nil || (c.ID != 0 && c.ID != q.ID)
 	case DeleteOwned:
-		return len(t.QueuesOf(c.Owner)) == 0
+		return len(t.owned[c.Owner]) == 0
 	case Bind:
 		b := &c.Binding
 		return t.Bound(b) && (b.ToExchange || t.LiveQueue(b.VHost, b.Destination) != nil)

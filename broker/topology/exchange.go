@@ -57,7 +57,7 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 	x.alternate, x.hasAlternate = v.policies.alternate(&x)
 	x.sinceLevel3 = at >= level.Third
 	x.deduplication = v.exchangeDeduplication(&x)
-	v.exchanges[x.Name] = &x
+	t.keepExchange(v, &x)
 	changes = append(changes, Change{Kind: ExchangeAdded, VHost: x.VHost, Exchange: &x})
 	return Result{Exchange: &x, Created: true, Changes: changes}, nil
 }
@@ -90,6 +90,12 @@ func CheckExchangeDeletion(vhost, name string) error {
 		return refuse(ErrAccessRefused, "deletion of system %v not allowed", exchangeNamed(vhost, name))
 	}
 	return nil
+}
+
+// keepExchange stores a new exchange.
+func (t *Topology) keepExchange(v *vhost, x *Exchange) {
+	v.exchanges[x.Name] = x
+	t.used.exchanges++
 }
 
 // addHidden creates the hidden queue of an exchange that stores messages.
@@ -177,6 +183,7 @@ func (t *Topology) removeExchange(v *vhost, x *Exchange, changes []Change) ([]st
 	_, changes = v.removeBindings(v.bindings.from(x.Name), changes)
 	sources, changes := v.removeBindings(v.bindings.to(end{x.Name, true}), changes)
 	delete(v.exchanges, x.Name)
+	t.used.exchanges--
 	changes = append(changes, Change{Kind: ExchangeRemoved, VHost: v.name, Exchange: x})
 	if q := t.hiddenQueue(x); q != nil {
 		t.forget(q)
@@ -205,6 +212,7 @@ func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Chan
 // It is kept anyway, because a durable exchange must survive a restart.
 func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	var changes []Change
+	t.work += uint64(t.used.exchanges)
 	for _, name := range t.VHosts() {
 		v := t.vhosts[name]
 		for _, x := range t.Exchanges(name) {

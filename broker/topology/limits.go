@@ -42,14 +42,12 @@ func (l Limits) Attach(c Command) Command {
 // PredeclaredExchanges is the number of exchanges that a new vhost has.
 const PredeclaredExchanges = len(predeclared)
 
+// usage counts the objects of all vhosts that count toward the cluster-wide limits.
+type usage struct{ queues, exchanges int }
+
 // Usage returns the current numbers of vhosts, exchanges and queues that count toward the cluster-wide limits.
-func (t *Topology) Usage() (used Limits) {
-	used.VHosts = uint64(len(t.vhosts))
-	for _, v := range t.vhosts {
-		used.Queues += uint64(v.countedQueues())
-		used.Exchanges += uint64(len(v.exchanges))
-	}
-	return used
+func (t *Topology) Usage() Limits {
+	return Limits{VHosts: uint64(len(t.vhosts)), Queues: uint64(t.used.queues), Exchanges: uint64(t.used.exchanges)}
 }
 
 // checkVHostLimit returns an error if the cluster has reached its vhost limit.

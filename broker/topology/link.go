@@ -72,17 +72,7 @@ func (t *Topology) link(key parameterKey) Link {
 }
 
 // HasLinks reports whether there is any shovel or federation upstream.
-func (t *Topology) HasLinks() bool {
-	if len(t.links) > 0 {
-		return true
-	}
-	for key := range t.parameters {
-		if IsLink(key.component) {
-			return true
-		}
-	}
-	return false
-}
+func (t *Topology) HasLinks() bool { return t.linkCount > 0 }
 
 // reviseLink gives a shovel or federation upstream a new revision. Call it before storing the parameter, because a stored parameter that
 // has no Link yet is taken to predate level 3, and would be paused.

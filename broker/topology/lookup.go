@@ -107,6 +107,15 @@ func (t *Topology) Queues(vhost string) []*Queue {
 	return nil
 }
 
+// EachQueueWithPrefix yields a vhost's queues whose names begin with prefix, sorted by name. The definitions must not change during the
+// iteration.
+func (t *Topology) EachQueueWithPrefix(vhost, prefix string) iter.Seq[*Queue] {
+	if v := t.vhosts[vhost]; v != nil {
+		return v.queuesWithPrefix(prefix)
+	}
+	return func(func(*Queue) bool) {}
+}
+
 func sortedQueues(queues map[string]*Queue) []*Queue {
 	return slices.SortedFunc(maps.Values(queues), func(a, b *Queue) int { return cmp.Compare(a.Name, b.Name) })
 }

@@ -88,7 +88,7 @@ func (s putParameter) apply(t *Topology) ([]Change, error) {
 	if p.Name == "" || (p.VHost == "") != (p.Component == "") {
 		return nil, cannotMirror(resource{Kind: "parameter", VHost: p.VHost, Name: p.Name}, "its name or component is invalid")
 	}
-	t.parameters[p.key()] = p
+	t.keepParameter(p)
 	delete(t.links, p.key())
 	if IsLink(p.Component) && s.link.Revision > 0 {
 		t.links[p.key()], t.linkRevision = s.link, max(t.linkRevision, s.link.Revision)
@@ -134,7 +134,8 @@ func (t *Topology) addCopiedExchange(v *vhost, x Exchange, group uint64, changes
 	changes = t.putHidden(v, &x, x.DelayQueue|x.HistoryQueue, group, changes)
 	x.alternate, x.hasAlternate = v.policies.alternate(&x)
 	x.deduplication = v.exchangeDeduplication(&x)
-	v.exchanges[x.Name], t.serial = &x, max(t.serial, x.Serial)
+	t.keepExchange(v, &x)
+	t.serial = max(t.serial, x.Serial)
 	return append(changes, Change{Kind: ExchangeAdded, VHost: v.name, Exchange: &x})
 }
 

@@ -96,6 +96,7 @@ func FuzzApplyMirror(f *testing.F) {
 			t.Fatal(err)
 		}
 		_, refused := top.ApplyMirror(steps)
+		checkCounts(t, top)
 		snapshot := top.AppendSnapshot(nil)
 		if restored, err := RestoreTopology(snapshot); err != nil || !bytes.Equal(restored.AppendSnapshot(nil), snapshot) {
 			t.Fatalf("the snapshot does not restore: %v; the steps returned %v", err, refused)

@@ -2,7 +2,6 @@ package topology
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 )
 
@@ -19,6 +18,28 @@ type parameterKey struct{ vhost, component, name string }
 
 func (p *Parameter) key() parameterKey { return parameterKey{p.VHost, p.Component, p.Name} }
 
+func (k parameterKey) less(other parameterKey) bool {
+	return cmp.Or(cmp.Compare(k.vhost, other.vhost), cmp.Compare(k.component, other.component), cmp.Compare(k.name, other.name)) < 0
+}
+
+// keepParameter adds or replaces a parameter.
+func (t *Topology) keepParameter(p Parameter) {
+	t.parameters[p.key()] = p
+	if _, replaced := t.parameterKeys.ReplaceOrInsert(p.key()); !replaced && IsLink(p.Component) {
+		t.linkCount++
+	}
+}
+
+// forgetParameter removes an existing parameter.
+func (t *Topology) forgetParameter(key parameterKey) {
+	delete(t.parameters, key)
+	delete(t.links, key)
+	t.parameterKeys.Delete(key)
+	if IsLink(key.component) {
+		t.linkCount--
+	}
+}
+
 func (t *Topology) setParameter(c SetParameter) (Result, error) {
 	p := c.Parameter
 	if err := t.hasScope(p.VHost); err != nil {
@@ -34,7 +55,7 @@ func (t *Topology) setParameter(c SetParameter) (Result, error) {
 		return Result{}, nil
 	}
 	t.reviseLink(p.key())
-	t.parameters[p.key()] = p
+	t.keepParameter(p)
 	return Result{Changes: []Change{{Kind: ParametersChanged, VHost: p.VHost}}}, nil
 }
 
@@ -46,8 +67,7 @@ func (t *Topology) clearParameter(c ClearParameter) (Result, error) {
 	if _, known := t.parameters[key]; !known {
 		return Result{}, refuse(ErrNotFound, "Parameter does not exist")
 	}
-	delete(t.parameters, key)
-	delete(t.links, key)
+	t.forgetParameter(key)
 	return Result{Changes: []Change{{Kind: ParametersChanged, VHost: c.VHost}}}, nil
 }
 
@@ -69,9 +89,11 @@ func sameJSON(a, b any) bool {
 
 // Parameters lists all parameters, sorted by vhost, component and name. Global parameters come first. The caller must not modify any Value.
 func (t *Topology) Parameters() []Parameter {
-	return slices.SortedFunc(maps.Values(t.parameters), func(a, b Parameter) int {
-		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Component, b.Component), cmp.Compare(a.Name, b.Name))
-	})
+	list := slices.Grow([]Parameter(nil), len(t.parameters))
+	for key := range t.parameterKeys.Ascend {
+		list = append(list, t.parameters[key])
+	}
+	return list
 }
 
 // Parameter finds a parameter.
@@ -90,8 +112,15 @@ func (t *Topology) ClusterName(configured string) string {
 }
 
 func (t *Topology) forgetParameters(vhost string) {
-	maps.DeleteFunc(t.parameters, func(k parameterKey, _ Parameter) bool { return k.vhost == vhost })
-	maps.DeleteFunc(t.links, func(k parameterKey, _ Link) bool { return k.vhost == vhost })
+	var keys []parameterKey // collected first, because the tree must not change during an iteration
+	t.parameterKeys.AscendRange(parameterKey{vhost: vhost}, parameterKey{vhost: vhost + "\x00"}, func(key parameterKey) bool {
+		keys = append(keys, key)
+		return true
+	})
+	for _, key := range keys {
+		t.forgetParameter(key)
+	}
+	t.work += uint64(len(keys))
 }
 
 func (w *writer) parameter(p *Parameter) {
@@ -112,6 +141,6 @@ func (t *Topology) restoreParameters(r *reader) {
 			r.fail("parameter twice or without its vhost")
 			return
 		}
-		t.parameters[p.key()] = p
+		t.keepParameter(p)
 	}
 }

@@ -208,6 +208,8 @@ func (t *Topology) keep(v *vhost, q *Queue) {
 		t.outdatePrepared(v, q)
 		if IsReplyQueue(q.Name) {
 			v.replies++
+		} else {
+			t.used.queues++
 		}
 	}
 	t.byID[q.ID] = q
@@ -231,8 +233,15 @@ func (t *Topology) forget(q *Queue) {
 		t.outdatePrepared(v, q)
 		if IsReplyQueue(q.Name) {
 			v.replies--
+		} else {
+			t.used.queues--
 		}
 	}
+	t.unindex(q)
+}
+
+// unindex removes a queue from the indexes that span all vhosts.
+func (t *Topology) unindex(q *Queue) {
 	delete(t.byID, q.ID)
 	delete(t.paused, q.ID)
 	t.owned.remove(q.Owner, q)

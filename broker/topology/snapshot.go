@@ -153,7 +153,7 @@ func (t *Topology) restoreExchanges(v *vhost, r *reader) {
 		}
 		x.alternate, x.hasAlternate = v.policies.alternate(&x)
 		x.deduplication = v.exchangeDeduplication(&x)
-		v.exchanges[x.Name] = &x
+		t.keepExchange(v, &x)
 	}
 }
 

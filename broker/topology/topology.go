@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/google/btree"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -33,11 +35,15 @@ type Topology struct {
 	homes  index // transient queues by home node
 	groups index // replicated queues by their group
 
+	used usage
+
 	arguments sharedArguments
 
-	parameters   map[parameterKey]Parameter
-	links        map[parameterKey]Link // state of shovels and federation upstreams; omits those created below level 3 and never changed since
-	linkRevision uint64                // the most recently assigned Link.Revision
+	parameters    map[parameterKey]Parameter
+	parameterKeys *btree.BTreeG[parameterKey] // the keys of parameters, sorted
+	linkCount     int                         // number of parameters that are shovels or federation upstreams
+	links         map[parameterKey]Link       // state of shovels and federation upstreams; omits those created below level 3 and never changed since
+	linkRevision  uint64                      // the most recently assigned Link.Revision
 
 	lastID queue.ID
 	serial uint64 // last serial number assigned to an exchange or binding
@@ -71,10 +77,11 @@ func empty() *Topology {
 		homes:  make(index),
 		groups: make(index),
 
-		arguments:  make(sharedArguments),
-		parameters: make(map[parameterKey]Parameter),
-		links:      make(map[parameterKey]Link),
-		level:      level.Known,
+		arguments:     make(sharedArguments),
+		parameters:    make(map[parameterKey]Parameter),
+		parameterKeys: btree.NewG(treeDegree, parameterKey.less),
+		links:         make(map[parameterKey]Link),
+		level:         level.Known,
 	}
 }
 

@@ -136,7 +136,7 @@ func (t *Topology) addVHost(def VHost, changes []Change) []Change {
 	changes = append(changes, Change{Kind: VHostAdded, VHost: def.Name})
 	for _, x := range predeclared {
 		x.VHost, x.Durable = def.Name, true
-		v.exchanges[x.Name] = &x
+		t.keepExchange(v, &x)
 		changes = append(changes, Change{Kind: ExchangeAdded, VHost: def.Name, Exchange: &x})
 	}
 	return changes
@@ -164,17 +164,20 @@ func (t *Topology) deleteVHost(c DeleteVHost) (Result, error) {
 	if v.def.Protected {
 		return Result{}, refuse(ErrPreconditionFailed, "Refusing to delete virtual host '%s' because it is protected from deletion", v.name)
 	}
-	var changes []Change
-	for _, b := range t.Bindings(c.Name) {
+	changes := make([]Change, 0, v.bindings.len()+len(v.exchanges)+len(v.hidden)+len(v.queues)+1)
+	for b := range v.bindings.all {
 		changes = append(changes, v.bindingChange(BindingRemoved, b))
 	}
 	for _, x := range t.Exchanges(c.Name) {
 		changes = append(changes, Change{Kind: ExchangeRemoved, VHost: c.Name, Exchange: x})
 	}
 	for _, q := range v.allQueues() {
-		t.forget(q)
+		t.unindex(q) // the vhost's own indexes are dropped with it
 		changes = append(changes, Change{Kind: QueueRemoved, VHost: c.Name, Queue: q})
 	}
+	t.used.queues -= v.countedQueues()
+	t.used.exchanges -= len(v.exchanges)
+	t.prepared = nil
 	delete(t.vhosts, c.Name)
 	t.forgetParameters(c.Name)
 	return Result{Changes: append(changes, Change{Kind: VHostRemoved, VHost: c.Name})}, nil

@@ -102,7 +102,7 @@ type Config struct {
 	ReplaceAfter    time.Duration // delay before a dead voter is replaced; default 30 s
 	RebuildAfter    time.Duration // delay before a dead node's replicas are rebuilt elsewhere; default 10 min, never if negative
 	ForgetAfter     time.Duration // delay before a dead node is forgotten; the default, 0, means never
-	SnapshotBytes   int           // log growth that triggers a snapshot; default 4 MiB
+	SnapshotBytes   int           // log growth that triggers a snapshot, with work counted as bytes; default 4 MiB
 	TrailingEntries uint64        // maximum entries kept after taking a snapshot; default 2048
 
 	// Events, if set, receives events for the changes proposed by this node.

@@ -40,9 +40,9 @@
 //
 // # Goroutines and locks
 //
-// Run owns all goroutines. Only Raft's FSM goroutine changes the state. It makes the change under fsm.mu (the state lock), then calls the
-// watchers, and then wakes the waiting callers. No lock is held during a call to Raft, a peer or a watcher. The one exception is fsm.order,
-// which keeps the calls to watchers in log order.
+// Run owns all goroutines. Only Raft's FSM goroutine changes the state. It prepares a slow change beside the readers, makes the change
+// under fsm.mu (the state lock), then calls the watchers, and then wakes the waiting callers. No lock is held during a call to Raft, a peer
+// or a watcher. The one exception is fsm.order, which keeps the calls to watchers in log order.
 //
 // The lock order is:
 //

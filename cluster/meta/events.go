@@ -70,7 +70,7 @@ func (e *eventSource) prepare(s *state, c *pb.MetaCommand) (applied func()) {
 		old, existed := s.users[body.PutUser.GetName()]
 		return func() { r.UserStored(old, existed, userFromProto(body.PutUser)) }
 	case *pb.MetaCommand_DeleteUser:
-		revoked := e.prepareRevocation(s, func(k permissionKey) bool { return k.user == body.DeleteUser })
+		revoked := e.prepareRevocation(s.permissions.ofUser(body.DeleteUser), s.topics.ofUser(body.DeleteUser))
 		return func() {
 			revoked()
 			r.UserDeleted(body.DeleteUser)
@@ -80,16 +80,16 @@ func (e *eventSource) prepare(s *state, c *pb.MetaCommand) (applied func()) {
 	case *pb.MetaCommand_PutPermission:
 		return func() { r.PermissionSet(permissionFromProto(body.PutPermission)) }
 	case *pb.MetaCommand_DeletePermission:
-		k := permissionKey{body.DeletePermission.GetUser(), body.DeletePermission.GetVhost()}
-		if _, exists := s.permissions[k]; exists {
+		k := accessKey{user: body.DeletePermission.GetUser(), vhost: body.DeletePermission.GetVhost()}
+		if _, exists := s.permissions.values[k]; exists {
 			return func() { r.PermissionDeleted(k.user, k.vhost) }
 		}
 	case *pb.MetaCommand_PutTopicPermission:
 		return func() { r.TopicPermissionSet(topicFromProto(body.PutTopicPermission)) }
 	case *pb.MetaCommand_DeleteTopicPermission:
-		p, before := body.DeleteTopicPermission, len(s.topics)
+		p, before := body.DeleteTopicPermission, len(s.topics.values)
 		return func() {
-			if len(s.topics) < before {
+			if len(s.topics.values) < before {
 				r.TopicPermissionsDeleted(p.GetUser(), p.GetVhost())
 			}
 		}
@@ -103,32 +103,21 @@ func (e *eventSource) prepareDefinition(s *state, c topology.Command) (applied f
 	if !ok {
 		return defined
 	}
-	revoked := e.prepareRevocation(s, func(k permissionKey) bool { return k.vhost == gone.Name })
+	revoked := e.prepareRevocation(s.permissions.ofVHost(gone.Name), s.topics.ofVHost(gone.Name))
 	return func() {
 		revoked()
 		defined()
 	}
 }
 
-// prepareRevocation finds the permissions that will be deleted together with a user or a virtual host.
-func (e *eventSource) prepareRevocation(s *state, deleted func(permissionKey) bool) (applied func()) {
-	var permissions []permissionKey
-	for k := range s.permissions {
-		if deleted(k) {
-			permissions = append(permissions, k)
-		}
-	}
-	topics := make(map[permissionKey]bool)
-	for k := range s.topics {
-		if k := (permissionKey{k.user, k.vhost}); deleted(k) {
-			topics[k] = true
-		}
-	}
+// prepareRevocation takes the sorted keys of the permissions that will be deleted together with a user or a virtual host.
+func (e *eventSource) prepareRevocation(permissions, topics []accessKey) (applied func()) {
+	topics = slices.CompactFunc(topics, func(a, b accessKey) bool { return a.user == b.user && a.vhost == b.vhost })
 	return func() {
 		for _, k := range permissions {
 			e.recorder.PermissionDeleted(k.user, k.vhost)
 		}
-		for k := range topics {
+		for _, k := range topics {
 			e.recorder.TopicPermissionsDeleted(k.user, k.vhost)
 		}
 	}

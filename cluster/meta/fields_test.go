@@ -20,7 +20,8 @@ func TestSnapshotCarriesEveryField(t *testing.T) {
 	n, g, u := statefields.Filled[Node](), statefields.Filled[GroupInfo](), statefields.Filled[auth.User]()
 	s.nodes[n.ID], s.groups[g.ID], s.users[u.Name] = n, g, u
 	p, topic := statefields.Filled[auth.Permission](), statefields.Filled[auth.TopicPermission]()
-	s.permissions[permissionKey{p.User, p.VHost}], s.topics[topicKey{topic.User, topic.VHost, topic.Exchange}] = p, topic
+	s.permissions.put(permissionKey(p), p)
+	s.topics.put(topicKey(topic), topic)
 
 	s.workers = statefields.Filled[*workerstate.State]()
 	records, r := statefields.Field[map[workerstate.Key]workerstate.Record](s.workers, "records"), statefields.Filled[workerstate.Record]()

@@ -34,7 +34,7 @@ type fsm struct {
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
 	defined   atomic.Uint64 // index of the last entry that changed definitions or access; set before the change is visible in View
-	logBytes  atomic.Int64  // size of the entries since the last snapshot
+	logBytes  atomic.Int64  // cost of the entries since the last snapshot; see replayCost
 	lastBytes atomic.Int64  // size of the last snapshot
 
 	pair atomic.Pointer[pair.State] // state.pair, for readers that must not take mu; nil before the first entry
@@ -70,7 +70,11 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return nil
 	}
 	f.committed(&e, l.Index, l.Term)
-	f.logBytes.Add(int64(len(l.Data)))
+	var before effort
+	f.view(func(s *state) {
+		before = s.effort()
+		s.prepare(&e)
+	})
 
 	f.order.Lock()
 	f.mu.Lock()
@@ -87,8 +91,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 		f.revision.Add(1)
 	}
 	f.pair.Store(f.state.pair)
-	unsupported := f.state.unsupported
+	unsupported, after := f.state.unsupported, f.state.effort()
 	f.mu.Unlock()
+	f.logBytes.Add(replayCost(len(l.Data), before, after, &eff))
 	if f.halt(unsupported) {
 		f.order.Unlock()
 		return nil

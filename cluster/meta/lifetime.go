@@ -91,7 +91,7 @@ func (t *leaderState) transients(ctx context.Context, v view) error {
 			continue
 		}
 		var left int
-		t.local.View(func(defs *topology.Topology) { left = len(defs.QueuesAt(n.ID)) })
+		t.local.View(func(defs *topology.Topology) { left = defs.CountAt(n.ID) })
 		if left == 0 {
 			continue
 		}

@@ -22,7 +22,7 @@ type Access struct {
 }
 
 func (s *state) exportAccess() Access {
-	return Access{Users: s.sortedUsers(), Permissions: s.sortedPermissions(), Topics: s.sortedTopics(), Limits: maps.Clone(s.limits)}
+	return Access{Users: s.sortedUsers(), Permissions: s.permissions.sorted(), Topics: s.topics.sorted(), Limits: maps.Clone(s.limits)}
 }
 
 // wantedAccess returns what a standby should have. See MirrorStore.ApplyAccess.
@@ -89,11 +89,8 @@ func sameUser(a, b auth.User) bool {
 // and removed after them. An interrupted copy then grants no topic that both states deny.
 func accessChanges(have, want Access) (commands []*pb.MetaCommand) {
 	oldUsers, users := difference(have.Users, want.Users, func(u auth.User) string { return u.Name }, sameUser)
-	oldPermissions, permissions := difference(have.Permissions, want.Permissions,
-		func(p auth.Permission) permissionKey { return permissionKey{p.User, p.VHost} }, func(a, b auth.Permission) bool { return a == b })
-	oldTopics, topics := difference(have.Topics, want.Topics,
-		func(p auth.TopicPermission) topicKey { return topicKey{p.User, p.VHost, p.Exchange} },
-		func(a, b auth.TopicPermission) bool { return a == b })
+	oldPermissions, permissions := difference(have.Permissions, want.Permissions, permissionKey, func(a, b auth.Permission) bool { return a == b })
+	oldTopics, topics := difference(have.Topics, want.Topics, topicKey, func(a, b auth.TopicPermission) bool { return a == b })
 	for _, u := range oldUsers {
 		commands = append(commands, &pb.MetaCommand{Body: &pb.MetaCommand_DeleteUser{DeleteUser: u.Name}})
 	}
@@ -142,7 +139,7 @@ func (s *state) mirrorAccess(index uint64, c *pb.MetaCommand, eff *effects) erro
 	}
 	if p := c.GetDeleteTopicPermission(); p != nil { // an empty name is an exchange here, and does not mean all exchanges
 		eff.access = true
-		delete(s.topics, topicKey{p.GetUser(), p.GetVhost(), p.GetExchange()})
+		s.topics.remove(accessKey{p.GetUser(), p.GetVhost(), p.GetExchange()})
 		return nil
 	}
 	return s.access(index, c, eff)

@@ -194,8 +194,8 @@ func TestMirroredDeletionOfAVHostRevokesItsPermissions(t *testing.T) {
 		batches, _, err := topology.PlanMirror(own, primary, topology.MirrorOptions{Remove: true})
 		must(t, err)
 		must(t, m.Mirror().ApplyDefinitions(t.Context(), makeStandby(t, m), batches))
-		if s := snapshotAndRestore(t, nodes[1].running()); len(s.topology.VHosts())+len(s.permissions) > 0 {
-			t.Fatalf("virtual hosts %v, permissions %v", s.topology.VHosts(), s.permissions)
+		if s := snapshotAndRestore(t, nodes[1].running()); len(s.topology.VHosts())+len(s.permissions.values) > 0 {
+			t.Fatalf("virtual hosts %v, permissions %v", s.topology.VHosts(), s.permissions.values)
 		}
 	})
 }

@@ -28,13 +28,13 @@ const (
 )
 
 // logLimit returns a byte limit for both the log's growth between snapshots and the entries kept after a snapshot. The limit is at least
-// the size of the state, so that snapshots never write more than the log does.
+// the size of the state, so that a snapshot costs less than replaying the entries that it replaces.
 func (rn *raftNode) logLimit() int64 {
 	return max(int64(rn.cfg.SnapshotBytes), rn.fsm.lastBytes.Load())
 }
 
-// snapshots takes a snapshot whenever the log has grown by logLimit. It checks after every entry, because a late snapshot would enlarge the
-// database file, which never shrinks.
+// snapshots takes a snapshot whenever the replayCost of the newer entries has reached logLimit. It checks after every entry, because a late
+// snapshot would enlarge the database file, which never shrinks.
 func (rn *raftNode) snapshots(ctx context.Context, r *raft.Raft) {
 	for ctx.Err() == nil {
 		applied := rn.fsm.progress.now()
@@ -81,7 +81,7 @@ func (rn *raftNode) entriesWithinLimit(last uint64) (count uint64) {
 type pendingSnapshot struct {
 	fsm      *fsm
 	encode   func() ([]byte, error)
-	logBytes int64 // the size of the entries that this snapshot covers and the previous one did not
+	logBytes int64 // the cost of the entries that this snapshot covers and the previous one did not
 }
 
 func (s pendingSnapshot) Persist(sink raft.SnapshotSink) error {
@@ -178,10 +178,10 @@ func (s *state) prepareSnapshot(definitions func() []byte) func() ([]byte, error
 	for _, u := range s.sortedUsers() {
 		p.Users = append(p.Users, userToProto(u))
 	}
-	for _, perm := range s.sortedPermissions() {
+	for _, perm := range s.permissions.sorted() {
 		p.Permissions = append(p.Permissions, permissionToProto(perm))
 	}
-	for _, topic := range s.sortedTopics() {
+	for _, topic := range s.topics.sorted() {
 		p.TopicPermissions = append(p.TopicPermissions, topicToProto(topic))
 	}
 	for _, user := range slices.Sorted(maps.Keys(s.limits)) {
@@ -236,11 +236,12 @@ func restoreState(b []byte, known uint64) (*state, error) {
 		s.users[u.GetName()] = userFromProto(u)
 	}
 	for _, perm := range p.GetPermissions() {
-		s.permissions[permissionKey{perm.GetUser(), perm.GetVhost()}] = permissionFromProto(perm)
+		one := permissionFromProto(perm)
+		s.permissions.put(permissionKey(one), one)
 	}
 	for _, topic := range p.GetTopicPermissions() {
 		t := topicFromProto(topic)
-		s.topics[topicKey{t.User, t.VHost, t.Exchange}] = t
+		s.topics.put(topicKey(t), t)
 	}
 	for _, l := range p.GetUserLimits() {
 		s.limits[l.GetUser()] = l.GetLimits()

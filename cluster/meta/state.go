@@ -30,8 +30,8 @@ type state struct {
 	expect      int
 	topology    *topology.Topology
 	users       map[string]auth.User
-	permissions map[permissionKey]auth.Permission
-	topics      map[topicKey]auth.TopicPermission
+	permissions accessTable[auth.Permission] // the keys have no exchange
+	topics      accessTable[auth.TopicPermission]
 	limits      map[string]map[string]int64 // limits by user; values are never modified in place
 	nodes       map[string]Node
 	groups      map[uint64]GroupInfo // values are never changed in place
@@ -47,18 +47,14 @@ type state struct {
 	pair        *pair.State // never nil, and never modified in place
 }
 
-type permissionKey struct{ user, vhost string }
-
-type topicKey struct{ user, vhost, exchange string }
-
 func newState() *state {
 	definitions := topology.New()
 	definitions.SetLevel(level.First)
 	return &state{
 		topology:    definitions,
 		users:       make(map[string]auth.User),
-		permissions: make(map[permissionKey]auth.Permission),
-		topics:      make(map[topicKey]auth.TopicPermission),
+		permissions: newAccessTable[auth.Permission](),
+		topics:      newAccessTable[auth.TopicPermission](),
 		limits:      make(map[string]map[string]int64),
 		nodes:       make(map[string]Node),
 		groups:      make(map[uint64]GroupInfo),
@@ -101,6 +97,26 @@ type effects struct {
 	access     bool // whether users, permissions or user limits may have changed
 }
 
+// addChanges does not copy the changes of an entry's first command, because there can be very many, and readers are waiting.
+func (eff *effects) addChanges(changes []topology.Change) {
+	if eff.changes == nil {
+		eff.changes = slices.Clip(changes)
+		return
+	}
+	eff.changes = append(eff.changes, changes...)
+}
+
+// prepare does the slow part of an entry in advance. It may run concurrently with reads. Only one command can be prepared.
+func (s *state) prepare(e *pb.MetaEntry) {
+	for _, b := range e.GetBatches() {
+		for _, c := range b.GetCommands() {
+			if s.topology.Prepare(c.GetTopology()) {
+				return
+			}
+		}
+	}
+}
+
 // apply applies an entry. The event source may be nil and does not affect the state.
 func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effects {
 	var eff effects
@@ -138,7 +154,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 			if recordEvents != nil {
 				recordEvents(out)
 			}
-			eff.changes = append(eff.changes, out.result.Changes...)
+			eff.addChanges(out.result.Changes)
 			eff.results = append(eff.results, commandResult{b.GetOrigin(), b.GetEpoch(), c.GetNumber(), out})
 		}
 	}

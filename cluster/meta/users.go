@@ -39,16 +39,18 @@ func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 	case *pb.MetaCommand_DeletePermission:
 		p := body.DeletePermission
 		eff.permitted = append(eff.permitted, p.GetUser())
-		delete(s.permissions, permissionKey{p.GetUser(), p.GetVhost()})
+		s.permissions.remove(accessKey{user: p.GetUser(), vhost: p.GetVhost()})
 		return nil
 	case *pb.MetaCommand_PutTopicPermission:
 		eff.permitted = append(eff.permitted, body.PutTopicPermission.GetUser())
 		return s.setTopicPermission(topicFromProto(body.PutTopicPermission))
 	case *pb.MetaCommand_DeleteTopicPermission:
 		p := body.DeleteTopicPermission
-		maps.DeleteFunc(s.topics, func(k topicKey, _ auth.TopicPermission) bool {
-			return k.user == p.GetUser() && k.vhost == p.GetVhost() && (p.GetExchange() == "" || k.exchange == p.GetExchange())
-		})
+		if p.GetExchange() == "" {
+			s.topics.remove(s.topics.ofUserIn(p.GetUser(), p.GetVhost())...)
+		} else {
+			s.topics.remove(accessKey{p.GetUser(), p.GetVhost(), p.GetExchange()})
+		}
 		return nil
 	case *pb.MetaCommand_SetUserLimits:
 		eff.limited = append(eff.limited, body.SetUserLimits.GetUser())
@@ -64,14 +66,14 @@ func (s *state) deleteUser(name string) error {
 	}
 	delete(s.users, name)
 	delete(s.limits, name)
-	maps.DeleteFunc(s.permissions, func(k permissionKey, _ auth.Permission) bool { return k.user == name })
-	maps.DeleteFunc(s.topics, func(k topicKey, _ auth.TopicPermission) bool { return k.user == name })
+	s.permissions.remove(s.permissions.ofUser(name)...)
+	s.topics.remove(s.topics.ofUser(name)...)
 	return nil
 }
 
 func (s *state) forgetVHost(name string) {
-	maps.DeleteFunc(s.permissions, func(k permissionKey, _ auth.Permission) bool { return k.vhost == name })
-	maps.DeleteFunc(s.topics, func(k topicKey, _ auth.TopicPermission) bool { return k.vhost == name })
+	s.permissions.remove(s.permissions.ofVHost(name)...)
+	s.topics.remove(s.topics.ofVHost(name)...)
 }
 
 func (s *state) hasUser(name string) error {
@@ -92,7 +94,7 @@ func (s *state) setPermission(p auth.Permission) error {
 	if err := cmp.Or(s.hasUser(p.User), s.hasVHost(p.VHost)); err != nil {
 		return err
 	}
-	s.permissions[permissionKey{p.User, p.VHost}] = p
+	s.permissions.put(permissionKey(p), p)
 	return nil
 }
 
@@ -100,7 +102,7 @@ func (s *state) setTopicPermission(p auth.TopicPermission) error {
 	if err := cmp.Or(s.hasUser(p.User), s.hasVHost(p.VHost)); err != nil {
 		return err
 	}
-	s.topics[topicKey{p.User, p.VHost, p.Exchange}] = p
+	s.topics.put(topicKey(p), p)
 	return nil
 }
 
@@ -207,25 +209,25 @@ func (us *userStore) Users() (list []auth.User) {
 
 // Permission returns a user's permissions in a vhost.
 func (us *userStore) Permission(user, vhost string) (p auth.Permission, ok bool) {
-	us.fsm.view(func(s *state) { p, ok = s.permissions[permissionKey{user, vhost}] })
+	us.fsm.view(func(s *state) { p, ok = s.permissions.values[accessKey{user: user, vhost: vhost}] })
 	return p, ok
 }
 
 // Permissions lists the permissions by user and vhost.
 func (us *userStore) Permissions() (list []auth.Permission) {
-	us.fsm.view(func(s *state) { list = s.sortedPermissions() })
+	us.fsm.view(func(s *state) { list = s.permissions.sorted() })
 	return list
 }
 
 // TopicPermission finds a user's topic permission for an exchange.
 func (us *userStore) TopicPermission(user, vhost, exchange string) (p auth.TopicPermission, ok bool) {
-	us.fsm.view(func(s *state) { p, ok = s.topics[topicKey{user, vhost, exchange}] })
+	us.fsm.view(func(s *state) { p, ok = s.topics.values[accessKey{user, vhost, exchange}] })
 	return p, ok
 }
 
 // TopicPermissions returns the topic permissions, sorted by user, vhost and exchange.
 func (us *userStore) TopicPermissions() (list []auth.TopicPermission) {
-	us.fsm.view(func(s *state) { list = s.sortedTopics() })
+	us.fsm.view(func(s *state) { list = s.topics.sorted() })
 	return list
 }
 
@@ -245,18 +247,6 @@ func (us *userStore) WatchPermissions(w func(user string)) {
 
 func (s *state) sortedUsers() []auth.User {
 	return sorted(s.users, func(a, b auth.User) int { return strings.Compare(a.Name, b.Name) })
-}
-
-func (s *state) sortedPermissions() []auth.Permission {
-	return sorted(s.permissions, func(a, b auth.Permission) int {
-		return cmp.Or(strings.Compare(a.User, b.User), strings.Compare(a.VHost, b.VHost))
-	})
-}
-
-func (s *state) sortedTopics() []auth.TopicPermission {
-	return sorted(s.topics, func(a, b auth.TopicPermission) int {
-		return cmp.Or(strings.Compare(a.User, b.User), strings.Compare(a.VHost, b.VHost), strings.Compare(a.Exchange, b.Exchange))
-	})
 }
 
 // WatchUserLimits calls w for each user who has limits, and again whenever a user's limits change. The map is empty if all of

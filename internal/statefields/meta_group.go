@@ -23,16 +23,17 @@ var metaGroup = declarations{
 	"auth.User":            {stored("Name PasswordHash HashingAlgorithm Tags")},
 	"auth.Permission":      {stored("User VHost Configure Write Read")},
 	"auth.TopicPermission": {stored("User VHost Exchange Write Read")},
-	"meta.permissionKey":   {stored("user vhost")},
-	"meta.topicKey":        {stored("user vhost exchange")},
+	"meta.accessTable":     {stored("values"), derived("byUser byVHost")},
+	"meta.accessKey":       {stored("user vhost exchange")},
 
 	// Definitions.
 	"topology.Topology": {
 		stored("vhosts parameters links"),
 		stored("lastID serial linkRevision").notIn(Backup|Standby, "each cluster has its own counters, which a standby only raises"),
-		derived("byID paused owned homes groups level"),
+		derived("byID paused owned homes groups used parameterKeys linkCount level"),
 		local("arguments revisions work prepared appliedIndex announced closed"),
 	},
+	"topology.usage": {derived("queues exchanges")},
 	"topology.vhost": {stored("name def limits exchanges queues hidden bindings policies"), derived("sorted replies")},
 	"topology.VHost": {stored("Name Description Tags DefaultQueueType Protected")},
 	"topology.Exchange": {

@@ -30,6 +30,7 @@ func roots(t *testing.T) []reflect.Type {
 
 func TestEveryFieldIsDeclared(t *testing.T) {
 	types, fields := make(map[string]bool), make(map[string]field)
+	visited := make(map[reflect.Type]bool) // the instances of a generic type share a name
 	var visit func(reflect.Type)
 	visit = func(typ reflect.Type) {
 		switch held := contents(reflect.Zero(typ)); {
@@ -41,8 +42,8 @@ func TestEveryFieldIsDeclared(t *testing.T) {
 			visit(typ.Elem())
 		case typ.Kind() == reflect.Pointer, typ.Kind() == reflect.Slice, typ.Kind() == reflect.Array:
 			visit(typ.Elem())
-		case typ.Kind() == reflect.Struct && !types[typeName(typ)]:
-			types[typeName(typ)] = true
+		case typ.Kind() == reflect.Struct && !visited[typ]:
+			visited[typ], types[typeName(typ)] = true, true
 			matched, err := match(typ, declarationsOf(typeName(typ)))
 			if err != nil {
 				t.Error(err)
