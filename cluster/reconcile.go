@@ -103,7 +103,7 @@ func (r *reconciler) signal() { wait.Signal(r.wake) }
 
 // plan lists the differences between a group's queues and their definitions.
 type plan struct {
-	configure map[queue.ID]queue.Settings
+	configure []queue.ID
 	forget    []queue.ID
 	unseal    []queue.ID
 }
@@ -178,11 +178,11 @@ func (r *reconciler) pass(ctx context.Context) error {
 	noted, all := r.noted, r.all
 	r.noted, r.all = make(map[queue.ID]struct{}), false
 	r.mu.Unlock()
-	p := r.changes(noted)
-	if all {
-		p = r.differences(time.Now())
-		r.lastFullPass, r.unsure = time.Now(), false
+	if !all {
+		return r.execute(ctx, r.changes(noted))
 	}
+	p := r.differences(time.Now())
+	r.lastFullPass, r.unsure = time.Now(), false
 	return r.execute(ctx, p)
 }
 
@@ -261,22 +261,12 @@ func (r *reconciler) raise(ctx context.Context) error {
 
 // changes plans the updates and removals for the given queues, whose definitions were reported as changed.
 func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
-	p.configure = make(map[queue.ID]queue.Settings)
-	r.meta.View(func(t *topology.Topology) {
-		for id := range noted {
-			switch q := t.QueueByID(id); {
-			case q == nil:
-				p.forget = append(p.forget, id)
-			case r.holds(q):
-				p.configure[id] = t.Settings(q)
-			}
-		}
-	})
-	r.log.Locked(func(s *queue.State) {
-		for id, want := range p.configure {
-			if q := s.Queue(id); q != nil && q.Settings() == want {
-				delete(p.configure, id)
-			}
+	r.compare(slices.Collect(maps.Keys(noted)), func(id queue.ID, want *definition, q *queue.Queue) {
+		switch {
+		case want.differsFrom(q):
+			p.configure = append(p.configure, id)
+		case !want.exists && !want.elsewhere:
+			p.forget = append(p.forget, id)
 		}
 	})
 	return p
@@ -298,11 +288,11 @@ func (r *reconciler) differencesAmong(queues []queue.ID, now time.Time) plan {
 		queues = append(queues, s.Unfinished()...)
 		maps.DeleteFunc(r.sealed, func(id queue.ID, _ time.Time) bool { return s.Queue(id) == nil || !s.Queue(id).Sealed() })
 	})
-	p := plan{configure: make(map[queue.ID]queue.Settings)}
+	var p plan
 	slices.Sort(queues)
 	r.compare(slices.Compact(queues), func(id queue.ID, want *definition, q *queue.Queue) {
 		if want.differsFrom(q) {
-			p.configure[id] = want.settings
+			p.configure = append(p.configure, id)
 		}
 		switch since, seen := r.sealed[id]; {
 		case q == nil:
@@ -322,6 +312,7 @@ func (r *reconciler) differencesAmong(queues []queue.ID, now time.Time) plan {
 // new, and the local definitions lag.
 type definition struct {
 	exists, deleted bool
+	elsewhere       bool // set with deleted if the queue is defined, but not in this group
 	settings        queue.Settings
 }
 
@@ -338,7 +329,7 @@ func (r *reconciler) compare(queues []queue.ID, visit func(id queue.ID, want *de
 				if q := t.QueueByID(id); q != nil && r.holds(q) {
 					wanted[i] = definition{exists: true, settings: t.Settings(q)}
 				} else {
-					wanted[i] = definition{deleted: id <= t.LastID()}
+					wanted[i] = definition{deleted: id <= t.LastID(), elsewhere: q != nil}
 				}
 			}
 		})

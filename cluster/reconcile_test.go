@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,8 +32,36 @@ func TestTransientQueuesAreReconfiguredOnlyOnTheirNode(t *testing.T) {
 	r := newReconciler(TransientGroup, self, m, transient.NewLog(1<<20, func([]queue.ID) {}), nil, slog.New(slog.DiscardHandler))
 	noted := map[queue.ID]struct{}{m.t.Queue("v", "here").ID: {}, m.t.Queue("v", "elsewhere").ID: {}}
 	p := r.changes(noted)
-	if _, ok := p.configure[m.t.Queue("v", "here").ID]; !ok || len(p.configure) != 1 || len(p.forget) != 0 {
+	if !slices.Equal(p.configure, []queue.ID{m.t.Queue("v", "here").ID}) || len(p.forget) != 0 {
 		t.Errorf("plan %+v, want the queue that is here alone", p)
+	}
+}
+
+// viewCounter counts how often the definitions are locked.
+type viewCounter struct {
+	definedHere
+	views *int
+}
+
+func (m viewCounter) View(f func(*topology.Topology)) {
+	*m.views++
+	f(m.t)
+}
+
+// While a reader holds the definitions and a log entry waits for it, all other readers wait too.
+func TestManyChangedQueuesAreComparedInSteps(t *testing.T) {
+	const steps = 4
+	m, noted := viewCounter{definedHere{topology.New()}, new(int)}, make(map[queue.ID]struct{})
+	for i := range steps * compareAtOnce {
+		r, err := m.t.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Durable: true, Group: 7}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		noted[r.Queue.ID] = struct{}{}
+	}
+	r := newReconciler(7, leader.EdgeID{}, m, transient.NewLog(1<<20, func([]queue.ID) {}), nil, slog.New(slog.DiscardHandler))
+	if p := r.changes(noted); len(p.configure) != len(noted) || *m.views != steps {
+		t.Errorf("%d of %d queues were found in %d steps, want %d steps", len(p.configure), len(noted), *m.views, steps)
 	}
 }
 

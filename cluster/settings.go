@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
-	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -45,11 +45,9 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 // configureCurrent refreshes the definitions with a read barrier, then configures the queues. Revisions alone do not keep stale settings
 // out. Suppose that a policy was set and then removed, and neither change reached the group. A node that has seen only the first change
 // would send the removed policy, and the group would accept it as the newest revision.
-func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
+func (r *reconciler) configureCurrent(ctx context.Context, queues []queue.ID) error {
 	if r.group == TransientGroup {
-		r.meta.View(func(t *topology.Topology) {
-			maps.DeleteFunc(queues, func(id queue.ID, _ queue.Settings) bool { return t.DeletionAnnounced(id) })
-		})
+		queues = r.withoutAnnouncedDeletions(queues)
 	}
 	if len(queues) == 0 {
 		return nil
@@ -57,17 +55,19 @@ func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]q
 	// Never send a lower revision than the queue already has, because the queue would ignore the update. The current definitions can have a
 	// lower revision after a forced recovery has shortened the meta group's log.
 	floors := make(map[queue.ID]uint64, len(queues))
-	r.log.Locked(func(s *queue.State) {
-		for id := range queues {
-			if q := s.Queue(id); q != nil {
-				floors[id] = q.Revision()
+	for part := range slices.Chunk(queues, compareAtOnce) {
+		r.log.Locked(func(s *queue.State) {
+			for _, id := range part {
+				if q := s.Queue(id); q != nil {
+					floors[id] = q.Revision()
+				}
 			}
-		}
-	})
+		})
+	}
 	if err := r.meta.Current(ctx); err != nil {
 		return err
 	}
-	return forEach(maps.Keys(queues), func(id queue.ID) error {
+	return forEach(slices.Values(queues), func(id queue.ID) error {
 		c, defined := currentSettings(r.meta, id)
 		if !defined || r.hasSettings(c) {
 			return nil
@@ -75,6 +75,13 @@ func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]q
 		c.Revision = max(c.Revision, floors[id])
 		return r.engine.Revise(ctx, c)
 	})
+}
+
+func (r *reconciler) withoutAnnouncedDeletions(queues []queue.ID) (left []queue.ID) {
+	for part := range slices.Chunk(queues, compareAtOnce) {
+		r.meta.View(func(t *topology.Topology) { left = append(left, slices.DeleteFunc(part, t.DeletionAnnounced)...) })
+	}
+	return left
 }
 
 func (r *reconciler) hasSettings(c queue.Revise) (yes bool) {
@@ -103,10 +110,10 @@ func (r *reconciler) configureDiffering(ctx context.Context) error {
 	if err := r.meta.Current(ctx); err != nil {
 		return err
 	}
-	queues := make(map[queue.ID]queue.Settings)
+	var queues []queue.ID
 	r.compare(r.defined(), func(id queue.ID, want *definition, q *queue.Queue) {
 		if want.differsFrom(q) {
-			queues[id] = want.settings
+			queues = append(queues, id)
 		}
 	})
 	return r.configureCurrent(ctx, queues)

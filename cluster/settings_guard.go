@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,14 +29,14 @@ type settingsGuard struct {
 	wake  chan struct{}
 
 	mu       sync.Mutex
-	changed  map[queue.ID]queue.Settings // the queues that may lack a change; only the keys matter
-	all      bool                        // any queue may lack a change
-	verified chan struct{}               // closed when the verification in progress ends; nil if there is none
-	until    time.Time                   // the end of verificationTerm
+	changed  map[queue.ID]struct{} // the queues that may lack a change
+	all      bool                  // any queue may lack a change
+	verified chan struct{}         // closed when the verification in progress ends; nil if there is none
+	until    time.Time             // the end of verificationTerm
 }
 
 func newSettingsGuard(lease Lease) *settingsGuard {
-	return &settingsGuard{lease: lease, wake: make(chan struct{}, 1), changed: make(map[queue.ID]queue.Settings)}
+	return &settingsGuard{lease: lease, wake: make(chan struct{}, 1), changed: make(map[queue.ID]struct{})}
 }
 
 // note records a change of the definitions. It must be called before the lease covers the change.
@@ -47,7 +49,7 @@ func (g *settingsGuard) note(c topology.Change) {
 	case c.Kind == topology.QueueRemoved:
 		delete(g.changed, c.Queue.ID)
 	case c.Kind == topology.QueueChanged:
-		g.changed[c.Queue.ID] = queue.Settings{}
+		g.changed[c.Queue.ID] = struct{}{}
 	}
 }
 
@@ -89,12 +91,12 @@ func (g *settingsGuard) verify(ctx context.Context, r *reconciler) error {
 	}
 	g.mu.Lock()
 	changed, all := g.changed, g.all
-	g.changed, g.all = make(map[queue.ID]queue.Settings), false
+	g.changed, g.all = make(map[queue.ID]struct{}), false
 	g.mu.Unlock()
 	if all {
 		err = r.configureDiffering(ctx)
 	} else {
-		err = r.configureCurrent(ctx, changed)
+		err = r.configureCurrent(ctx, slices.Collect(maps.Keys(changed)))
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
