@@ -220,16 +220,22 @@ func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 func forEach[Q any](queues iter.Seq[Q], do func(Q) error) error {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
-	slots := make(chan struct{}, reconcileAtOnce)
-	for id := range queues {
-		slots <- struct{}{}
+	next, workers := make(chan Q), 0
+	for q := range queues {
+		if workers == reconcileAtOnce { // reuse the goroutines, because each new one must grow its stack
+			next <- q
+			continue
+		}
+		workers++
 		running.Go(func() {
-			if err := do(id); err != nil {
-				failed.CompareAndSwap(nil, &err)
+			for more := true; more; q, more = <-next {
+				if err := do(q); err != nil {
+					failed.CompareAndSwap(nil, new(err))
+				}
 			}
-			<-slots
 		})
 	}
+	close(next)
 	running.Wait()
 	if err := failed.Load(); err != nil {
 		return *err
