@@ -50,11 +50,14 @@ func (s *changeSet) run(ctx context.Context, b *Broker, watch func(*Client) (nam
 		names := s.names
 		s.names = make(map[string]bool)
 		s.mu.Unlock()
-		for _, c := range b.named("") {
-			if name, changed := watch(c); names[""] || names[name] {
-				changed.Store(true)
-				c.Wake()
-			}
+		affected := b.clientsWhere(func(c *Client) bool {
+			name, _ := watch(c)
+			return names[""] || names[name]
+		})
+		for _, c := range affected {
+			_, changed := watch(c)
+			changed.Store(true)
+			c.Wake()
 		}
 	}
 }

@@ -3,6 +3,7 @@ package core
 import (
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -272,9 +273,6 @@ func (b *Broker) Sessions(connection string) (list []SessionInfo) {
 	return list
 }
 
-// streamProtocol is the Info.Protocol of a StreamLister.
-const streamProtocol = "stream"
-
 // StreamLister is a Conn of the stream protocol.
 type StreamLister interface {
 	// Streams returns the publishers and subscriptions, sorted by ID. It is called on any goroutine after Client.Start, and must not wait for
@@ -317,18 +315,41 @@ type StreamSubscriptionInfo struct {
 
 // StreamConnections returns the named connection if it uses the stream protocol. If name is "", it returns all such connections, sorted by
 // name.
-func (b *Broker) StreamConnections(name string) (list []StreamConnectionInfo) {
-	streams := Listing{b: b, Keep: func(i *Info) bool { return i.Protocol == streamProtocol }}
+func (b *Broker) StreamConnections(name string) []StreamConnectionInfo {
+	l := b.Listing()
 	if name != "" {
-		streams.Names = []string{name}
+		l.Names = []string{name}
 	}
-	for _, c := range streams.clients() {
-		if l, ok := c.conn.(StreamLister); ok {
+	return l.StreamConnections()
+}
+
+// StreamConnections returns the selected connections of the stream protocol, sorted by name. If Queues is set, it returns only those with a
+// publisher or a subscription for one of these streams.
+func (l Listing) StreamConnections() (list []StreamConnectionInfo) {
+	for _, c := range l.clientsOfQueues() {
+		if conn, ok := c.conn.(StreamLister); ok {
 			i := StreamConnectionInfo{Info: c.describe()}
-			i.Publishers, i.Subscriptions = l.Streams()
+			i.Publishers, i.Subscriptions = conn.Streams()
 			list = append(list, i)
 		}
 	}
 	slices.SortFunc(list, func(a, b StreamConnectionInfo) int { return strings.Compare(a.Name, b.Name) })
 	return list
+}
+
+// clientsOfQueues is like clients, but applies Queues to publishers and consumers.
+func (l Listing) clientsOfQueues() []*Client {
+	if l.b == nil || l.Queues == nil {
+		return l.clients()
+	}
+	found := make(map[*Client]bool)
+	for k := range l.subscribers {
+		found[k.session.c] = true
+	}
+	for _, p := range l.b.publishers.find(l.Queues) {
+		if c := p.session.c; l.keeps(c) && (l.Names == nil || slices.Contains(l.Names, c.Info.Name)) {
+			found[c] = true
+		}
+	}
+	return slices.Collect(maps.Keys(found))
 }

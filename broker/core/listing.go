@@ -45,6 +45,9 @@ func (l Listing) clients() (list []*Client) {
 	if l.b == nil {
 		return nil
 	}
+	if l.Names == nil {
+		return l.b.clientsWhere(l.keeps)
+	}
 	l.b.mu.Lock()
 	defer l.b.mu.Unlock()
 	for _, name := range l.Names {
@@ -52,11 +55,15 @@ func (l Listing) clients() (list []*Client) {
 			list = append(list, c)
 		}
 	}
-	if l.Names != nil {
-		return list
-	}
-	for _, c := range l.b.clients {
-		if l.keeps(c) {
+	return list
+}
+
+// clientsWhere calls keep under the Broker's lock.
+func (b *Broker) clientsWhere(keep func(*Client) bool) (list []*Client) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.clients {
+		if keep(c) {
 			list = append(list, c)
 		}
 	}

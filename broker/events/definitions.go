@@ -49,7 +49,7 @@ func (r *Recorder) Command(t *topology.Topology, c topology.Command) (applied fu
 
 // vhostSettings notes a vhost's policies, parameters and limits before it is deleted. The returned function records their removal.
 func (r *Recorder) vhostSettings(t *topology.Topology, vhost string) (deleted func()) {
-	user, operator, parameters, limits := t.Policies(vhost, false), t.Policies(vhost, true), t.Parameters(), t.Limits(vhost)
+	user, operator, parameters, limits := t.Policies(vhost, false), t.Policies(vhost, true), t.ParametersIn(vhost), t.Limits(vhost)
 	return func() {
 		for _, p := range user {
 			r.policyCleared(vhost, p.Name, false)
@@ -58,7 +58,7 @@ func (r *Recorder) vhostSettings(t *topology.Topology, vhost string) (deleted fu
 			r.policyCleared(vhost, p.Name, true)
 		}
 		for _, p := range parameters {
-			if p.VHost == vhost && vhost != "" {
+			if vhost != "" {
 				r.add("parameter.cleared", parameterFields(vhost, p.Component, p.Name))
 			}
 		}

@@ -89,8 +89,8 @@ func missingTargets(t *topology.Topology, q *topology.Queue, e arguments.Entry, 
 // hasUpstream reports whether the name of an upstream matches a regular expression. An invalid expression matches none.
 func hasUpstream(t *topology.Topology, vhost, expression string) bool {
 	re, err := pattern.Compile(expression)
-	return err == nil && slices.ContainsFunc(t.Parameters(), func(p topology.Parameter) bool {
-		return p.VHost == vhost && p.Component == federation.UpstreamComponent && re.Match(p.Name)
+	return err == nil && slices.ContainsFunc(t.ParametersIn(vhost), func(p topology.Parameter) bool {
+		return p.Component == federation.UpstreamComponent && re.Match(p.Name)
 	})
 }
 

@@ -174,7 +174,7 @@ func (s *healthAPI) metadataReady(w http.ResponseWriter, _ *http.Request, _ api.
 
 func (s *healthAPI) metadataFilled(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	var vhosts int
-	s.defs.View(func(t *topology.Topology) { vhosts = len(t.VHosts()) })
+	s.defs.View(func(t *topology.Topology) { vhosts = t.VHostCount() })
 	if !s.health().MetadataReady || vhosts == 0 {
 		return unhealthy("Metadata store has not yet been initialized: it reports to have no virtual hosts", nil)
 	}

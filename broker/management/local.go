@@ -61,7 +61,7 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 	case nodequery.Sessions:
 		list = api.Objects(s.cfg.Logger, local.Sessions(req.Name))
 	case nodequery.StreamClients:
-		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localClients(s.cfg.Nodes.Self(), req))
+		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localClients(s.cfg.Nodes.Self(), local, req))
 	case nodequery.StreamLags:
 		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localLags(req))
 	case nodequery.StreamLagReports:

@@ -64,7 +64,7 @@ func (s *nodeAPI) routes() []api.Route {
 		},
 		{
 			Match: "POST /api/warren/nodes/{node}/gc /api/warren/nodes/{node}/collection", Tag: api.Administrator,
-			Handler: s.adminCommand(FreeMemory, false),
+			Cost: api.Total, Handler: s.adminCommand(FreeMemory, false),
 		},
 		{Match: "PUT /api/warren/nodes/{node}/suspension", Tag: api.Administrator, Handler: s.adminCommand(SuspendListeners, false)},
 		{Match: "DELETE /api/warren/nodes/{node}/suspension", Tag: api.Administrator, Handler: s.adminCommand(ResumeListeners, false)},

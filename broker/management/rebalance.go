@@ -34,10 +34,10 @@ type rebalanceAPI struct {
 
 func (s *rebalanceAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "POST /api/rebalance/queues", Tag: api.Administrator, Handler: s.rebalanceAll},
+		{Match: "POST /api/rebalance/queues", Tag: api.Administrator, Cost: api.Total, Handler: s.rebalanceAll},
 		{
 			Match: "POST /api/warren/rebalance", Tag: api.Administrator,
-			Handler: s.rebalanceSelected, Selects: true, Body: "type:string vhost_pattern:string queue_pattern:string",
+			Cost: api.Total, Handler: s.rebalanceSelected, Selects: true, Body: "type:string vhost_pattern:string queue_pattern:string",
 			Response: rebalanceJSON{},
 		},
 	}

@@ -46,15 +46,15 @@ func (s *replicaAPI) routes() []api.Route {
 		},
 		{
 			Match: "POST /api/queues/quorum/replicas/on/{node}/grow", Tag: api.Administrator, Closed: s.closed,
-			Handler: s.growReplicas, Selects: true, Body: "vhost_pattern:string! queue_pattern:string! strategy:string!",
+			Cost: api.Total, Handler: s.growReplicas, Selects: true, Body: "vhost_pattern:string! queue_pattern:string! strategy:string!",
 		},
 		{
 			Match: "DELETE /api/queues/quorum/replicas/on/{node}/shrink", Tag: api.Administrator, Closed: s.closed,
-			Handler: s.shrinkReplicas, Async: true,
+			Cost: api.Total, Handler: s.shrinkReplicas, Async: true,
 		},
 		{
 			Match: "POST /api/warren/replicas/grow", Tag: api.Administrator, Closed: s.closed,
-			Handler: s.growToCount, Selects: true,
+			Cost: api.Total, Handler: s.growToCount, Selects: true,
 			Body: "count:integer! vhost_pattern:string! queue_pattern:string! strategy:string!",
 		},
 	}

@@ -17,7 +17,7 @@ func (s *Server) streamListRoutes(defs api.Catalog, peers nodequery.Client) []ap
 		return nil
 	}
 	return slices.Concat(
-		(&streams.List{Defs: defs, Peers: peers, Streams: s.queues.summarizeStreams}).Routes(),
+		(&streams.List{Defs: defs, Peers: peers, IDs: s.queues.streamIDs, Streams: s.queues.summarizeStreams}).Routes(),
 		(&streams.Seeker{Defs: defs, Readers: cfg.Streams.Readers, Now: cfg.Core.Clock.Now}).Routes(),
 		(&streams.Actions{Defs: defs, Permissions: cfg.Access.Permissions, MinReplicas: s.minReplicas}).Routes(),
 	)
@@ -33,13 +33,21 @@ func (s *Server) minReplicas(group uint64) int {
 	return 0
 }
 
-// summarizeStreams implements streams.List.Streams.
-func (s *queueAPI) summarizeStreams(ctx context.Context, vhosts []string, keep func(queue.ID) bool) map[queue.ID]streams.Summary {
-	var names []queueName
+// streamIDs implements streams.List.IDs.
+func (s *queueAPI) streamIDs(vhosts []string) (ids []queue.ID) {
 	for _, q := range within(s.allQueueNames(), vhosts) {
-		if q.stream && keep(q.id) {
-			names = append(names, q)
+		if q.stream {
+			ids = append(ids, q.id)
 		}
+	}
+	return ids
+}
+
+// summarizeStreams implements streams.List.Streams.
+func (s *queueAPI) summarizeStreams(ctx context.Context, ids []queue.ID) map[queue.ID]streams.Summary {
+	names := make([]queueName, len(ids))
+	for i, id := range ids {
+		names[i].id = id // describeQueues needs nothing else
 	}
 	all := make(map[queue.ID]streams.Summary, len(names))
 	for batch := range slices.Chunk(names, api.MaxPageSize) {

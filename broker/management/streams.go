@@ -53,11 +53,19 @@ func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []
 }
 
 // localClients responds to nodequery.StreamClients.
-func (s *Streams) localClients(node string, req *nodequery.Request) (list []streams.Report) {
+func (s *Streams) localClients(node string, local Local, req *nodequery.Request) (list []streams.Report) {
 	if s.Tracking == nil {
 		return nil
 	}
-	for _, i := range s.Connections(req.Name) {
+	var all []core.StreamConnectionInfo
+	if lister, ok := local.(ClientLister); ok && len(req.Queues) > 0 {
+		listing := lister.Listing()
+		listing.Queues = req.Queues
+		all = listing.StreamConnections()
+	} else {
+		all = s.Connections(req.Name)
+	}
+	for _, i := range all {
 		if len(req.VHosts) == 0 || slices.Contains(req.VHosts, i.VHost) {
 			c := streams.Connection{Name: i.Name, UserProvidedName: i.ClientName(), User: i.User, Node: node}
 			c.PeerHost, c.PeerPort = hostPort(i.Peer)

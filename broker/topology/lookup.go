@@ -91,6 +91,9 @@ func (t *Topology) Exchanges(vhost string) []*Exchange {
 	return slices.SortedFunc(maps.Values(v.exchanges), func(a, b *Exchange) int { return cmp.Compare(a.Name, b.Name) })
 }
 
+// VHostCount counts the virtual hosts.
+func (t *Topology) VHostCount() int { return len(t.vhosts) }
+
 // ExchangeCount counts the exchanges of a vhost.
 func (t *Topology) ExchangeCount(vhost string) int {
 	if v := t.vhosts[vhost]; v != nil {

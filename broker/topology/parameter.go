@@ -96,6 +96,15 @@ func (t *Topology) Parameters() []Parameter {
 	return list
 }
 
+// ParametersIn is like Parameters, for one virtual host. The empty name selects the global parameters.
+func (t *Topology) ParametersIn(vhost string) (list []Parameter) {
+	t.parameterKeys.AscendRange(parameterKey{vhost: vhost}, parameterKey{vhost: vhost + "\x00"}, func(key parameterKey) bool {
+		list = append(list, t.parameters[key])
+		return true
+	})
+	return list
+}
+
 // Parameter finds a parameter.
 func (t *Topology) Parameter(vhost, component, name string) (Parameter, bool) {
 	p, ok := t.parameters[parameterKey{vhost, component, name}]
@@ -112,15 +121,11 @@ func (t *Topology) ClusterName(configured string) string {
 }
 
 func (t *Topology) forgetParameters(vhost string) {
-	var keys []parameterKey // collected first, because the tree must not change during an iteration
-	t.parameterKeys.AscendRange(parameterKey{vhost: vhost}, parameterKey{vhost: vhost + "\x00"}, func(key parameterKey) bool {
-		keys = append(keys, key)
-		return true
-	})
-	for _, key := range keys {
-		t.forgetParameter(key)
+	list := t.ParametersIn(vhost)
+	for i := range list {
+		t.forgetParameter(list[i].key())
 	}
-	t.work += uint64(len(keys))
+	t.work += uint64(len(list))
 }
 
 func (w *writer) parameter(p *Parameter) {

@@ -62,6 +62,25 @@ func (t accessTable[V]) sorted() []V {
 	return list
 }
 
+// selected lists the values of a user, a virtual host or both. An empty name selects all.
+func (t accessTable[V]) selected(user, vhost string) (list []V) {
+	var keys []accessKey
+	switch {
+	case user != "" && vhost != "":
+		keys = t.ofUserIn(user, vhost)
+	case user != "":
+		keys = t.ofUser(user)
+	case vhost != "":
+		keys = t.ofVHost(vhost)
+	default:
+		return t.sorted()
+	}
+	for _, k := range keys {
+		list = append(list, t.values[k])
+	}
+	return list
+}
+
 func (t accessTable[V]) ofUser(user string) []accessKey {
 	return keysFrom(t.byUser, accessKey{user: user}, func(k *accessKey) bool { return k.user == user })
 }

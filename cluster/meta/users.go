@@ -231,6 +231,18 @@ func (us *userStore) TopicPermissions() (list []auth.TopicPermission) {
 	return list
 }
 
+// PermissionsOf lists the permissions of a user, a virtual host or both. An empty name selects all.
+func (us *userStore) PermissionsOf(user, vhost string) (list []auth.Permission) {
+	us.fsm.view(func(s *state) { list = s.permissions.selected(user, vhost) })
+	return list
+}
+
+// TopicPermissionsOf is like PermissionsOf.
+func (us *userStore) TopicPermissionsOf(user, vhost string) (list []auth.TopicPermission) {
+	us.fsm.view(func(s *state) { list = s.topics.selected(user, vhost) })
+	return list
+}
+
 // UserLimits returns a user's limits. The caller must not modify the map.
 func (us *userStore) UserLimits(user string) (limits map[string]int64) {
 	us.fsm.view(func(s *state) { limits = s.limits[user] })

@@ -1,4 +1,4 @@
-// Package grants has the optional part of a management.Access and of a definitions.Users: finding one permission without listing all.
+// Package grants has the optional part of a management.Access and of a definitions.Users: finding permissions without listing all.
 package grants
 
 import (
@@ -12,10 +12,13 @@ type Lister interface {
 	TopicPermissions() []auth.TopicPermission
 }
 
-// Finder finds one permission.
+// Finder finds the permissions of one user or virtual host.
 type Finder interface {
 	Permission(user, vhost string) (auth.Permission, bool)
 	TopicPermission(user, vhost, exchange string) (auth.TopicPermission, bool)
+	// PermissionsOf and TopicPermissionsOf may return more than the selected permissions. An empty name selects all.
+	PermissionsOf(user, vhost string) []auth.Permission
+	TopicPermissionsOf(user, vhost string) []auth.TopicPermission
 }
 
 // Of returns l if it is a Finder, and otherwise a Finder that searches its lists.
@@ -40,3 +43,7 @@ func (s search) TopicPermission(user, vhost, exchange string) (auth.TopicPermiss
 	}
 	return auth.TopicPermission{}, false
 }
+
+func (s search) PermissionsOf(_, _ string) []auth.Permission { return s.in.Permissions() }
+
+func (s search) TopicPermissionsOf(_, _ string) []auth.TopicPermission { return s.in.TopicPermissions() }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -72,10 +73,11 @@ func (s *Limits) vhostLimits(ctx context.Context, p api.Params) []vhostLimitsJSO
 
 func (s *Limits) userLimits(_ context.Context, p api.Params) []userLimitsJSON {
 	list := []userLimitsJSON{}
-	for _, u := range s.Access.Users() {
-		if name, one := p["user"]; one && name != u.Name {
-			continue
-		}
+	users := []auth.User{{Name: p["user"]}}
+	if _, one := p["user"]; !one {
+		users = s.Access.Users()
+	}
+	for _, u := range users {
 		if limits := s.Access.UserLimits(u.Name); len(limits) > 0 {
 			list = append(list, userLimitsJSON{u.Name, limits, s.quotaUsage(quota.Tenant{User: true, Name: u.Name})})
 		}

@@ -25,12 +25,20 @@ type Permissions struct {
 func (s *Permissions) Routes() []api.Route {
 	return []api.Route{
 		{
-			Match: "GET /api/vhosts/{vhost}/permissions /api/users/{user}/permissions /api/permissions",
+			Match: "GET /api/users/{user}/permissions", Tag: api.Administrator, MustExist: true,
+			Cost: api.Result, Handler: api.ListOf(s.List), Query: api.Listing, Response: []PermissionJSON{},
+		},
+		{
+			Match: "GET /api/vhosts/{vhost}/permissions /api/permissions",
 			Tag:   api.Administrator, VHost: api.VHostAccess, MustExist: true,
 			Cost: api.Total, Handler: api.ListOf(s.List), Query: api.Listing, Response: []PermissionJSON{},
 		},
 		{
-			Match: "GET /api/vhosts/{vhost}/topic-permissions /api/users/{user}/topic-permissions /api/topic-permissions",
+			Match: "GET /api/users/{user}/topic-permissions", Tag: api.Administrator, MustExist: true,
+			Cost: api.Result, Handler: api.ListOf(s.ListTopic), Query: api.Listing, Response: []TopicPermissionJSON{},
+		},
+		{
+			Match: "GET /api/vhosts/{vhost}/topic-permissions /api/topic-permissions",
 			Tag:   api.Administrator, VHost: api.VHostAccess, MustExist: true,
 			Cost: api.Total, Handler: api.ListOf(s.ListTopic), Query: api.Listing, Response: []TopicPermissionJSON{},
 		},
@@ -46,7 +54,7 @@ func (s *Permissions) Routes() []api.Route {
 		{
 			Match: "GET /api/topic-permissions/{vhost}/{user} /api/topic-permissions/{vhost}/{user}/{exchange}",
 			Tag:   api.Administrator, VHost: api.VHostAccess,
-			Handler: s.getTopicPermissions, Query: api.Listing, Response: []TopicPermissionJSON{},
+			Cost: api.Result, Handler: s.getTopicPermissions, Query: api.Listing, Response: []TopicPermissionJSON{},
 		},
 		// As in RabbitMQ, a PUT takes the exchange name from the request body.
 		{
@@ -92,7 +100,7 @@ func (x *TopicPermissionJSON) Names() []string { return []string{x.VHost, x.User
 // List returns the permissions that match the virtual host and user in the URL path.
 func (s *Permissions) List(_ context.Context, p api.Params) []PermissionJSON {
 	list := []PermissionJSON{}
-	for _, x := range s.Access.Permissions() {
+	for _, x := range grants.Of(s.Access).PermissionsOf(p["user"], p["vhost"]) {
 		if api.InScope(p, x.VHost, x.User) {
 			list = append(list, PermissionJSON(x))
 		}
@@ -106,7 +114,7 @@ func (s *Permissions) List(_ context.Context, p api.Params) []PermissionJSON {
 // ListTopic returns the topic permissions that match the virtual host, user and exchange in the URL path.
 func (s *Permissions) ListTopic(_ context.Context, p api.Params) []TopicPermissionJSON {
 	list := []TopicPermissionJSON{}
-	for _, x := range s.Access.TopicPermissions() {
+	for _, x := range grants.Of(s.Access).TopicPermissionsOf(p["user"], p["vhost"]) {
 		if e, one := p["exchange"]; api.InScope(p, x.VHost, x.User) && (!one || e == x.Exchange) {
 			list = append(list, TopicPermissionJSON{x.User, x.VHost, x.Exchange, x.Write, x.Read})
 		}

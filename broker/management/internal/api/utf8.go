@@ -98,8 +98,8 @@ func (s *Gate) storedNames(r *http.Request, c *Caller, p Params, key string) (na
 				names = append(names, policy.Name)
 			}
 		case (kind == "parameters" || kind == "global-parameters") && c.canSetPolicy():
-			for _, parameter := range t.Parameters() {
-				if key == "name" && parameter.VHost == vhost && parameter.Component == p["component"] {
+			for _, parameter := range t.ParametersIn(vhost) {
+				if key == "name" && parameter.Component == p["component"] {
 					names = append(names, parameter.Name)
 				}
 			}

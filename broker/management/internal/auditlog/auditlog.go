@@ -39,7 +39,7 @@ type Log struct {
 // Routes returns the route table.
 func (s *Log) Routes() []api.Route {
 	return []api.Route{
-		{Match: "GET /api/warren/audit", Tag: api.Administrator, Handler: s.listAudit, Query: api.Listing + "text", Response: []AuditLine{}},
+		{Match: "GET /api/warren/audit", Tag: api.Administrator, Cost: api.Total, Handler: s.listAudit, Query: api.Listing + "text", Response: []AuditLine{}},
 	}
 }
 

@@ -127,11 +127,7 @@ func (s *API) deprecatedFeatures(onlyUsed bool) api.Handler {
 		list := []deprecatedJSON{}
 		s.Defs.View(func(t *topology.Topology) {
 			for _, d := range deprecated {
-				is := !onlyUsed
-				for _, vhost := range t.VHosts() {
-					is = is || (d.used != nil && d.used(t, vhost))
-				}
-				if is {
+				if !onlyUsed || (d.used != nil && slices.ContainsFunc(t.VHosts(), func(vhost string) bool { return d.used(t, vhost) })) {
 					list = append(list, d.deprecatedJSON)
 				}
 			}

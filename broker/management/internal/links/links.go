@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
@@ -32,7 +31,7 @@ func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/shovels /api/shovels/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
-			Handler: api.ListOf(s.shovels), Query: api.Listing, Response: []map[string]any{},
+			Cost: api.Total, Handler: api.ListOf(s.shovels), Query: api.Listing, Response: []map[string]any{},
 		},
 		// The next four routes reveal passwords or change the cluster. Unlike RabbitMQ, Warren requires more than the monitoring tag.
 		{
@@ -47,15 +46,15 @@ func (s *API) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/warren/links /api/warren/links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
-			Handler: api.ListOf(s.links), Query: api.Listing, Response: []linkJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.links), Query: api.Listing, Response: []linkJSON{},
 		},
 		{
 			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
-			Handler: api.ListOf(s.federationLinks), Query: api.Listing, Response: []federationLinkJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.federationLinks), Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{
 			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
-			Handler: s.listDownFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
+			Cost: api.Total, Handler: s.listDownFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{Match: "DELETE /api/warren/links/{vhost}/{kind}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartLink},
 		{
@@ -116,8 +115,12 @@ func (s *API) links(ctx context.Context, p api.Params) []linkJSON {
 		})
 	}
 	s.Defs.View(func(t *topology.Topology) {
-		for _, x := range t.Parameters() {
-			if x.Component != topology.UpstreamComponent || linked[upstream{x.VHost, x.Name}] || !slices.Contains(vhosts, x.VHost) {
+		var parameters []topology.Parameter
+		for _, vhost := range vhosts {
+			parameters = append(parameters, t.ParametersIn(vhost)...)
+		}
+		for _, x := range parameters {
+			if x.Component != topology.UpstreamComponent || linked[upstream{x.VHost, x.Name}] {
 				continue
 			}
 			link, _ := t.Link(x.VHost, x.Component, x.Name)

@@ -26,7 +26,7 @@ func NewRouteExplainer(defs api.Catalog) *RouteExplainer {
 func (s *RouteExplainer) Routes() []api.Route {
 	return []api.Route{{
 		Match: "GET /api/warren/exchanges/{vhost}/{exchange}/route", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-		Handler: s.explainRoute, Query: "routing_key properties", Response: explain.Report{},
+		Cost: api.Total, Handler: s.explainRoute, Query: "routing_key properties", Response: explain.Report{},
 	}}
 }
 

@@ -43,13 +43,11 @@ type GlobalJSON struct {
 func (s *Globals) globals(context.Context, api.Params) []GlobalJSON {
 	list := []GlobalJSON{}
 	s.Defs.View(func(t *topology.Topology) {
-		for _, p := range t.Parameters() {
-			if p.VHost == "" {
-				list = append(list, GlobalJSON{p.Name, p.Value})
-			}
+		for _, p := range t.ParametersIn("") {
+			list = append(list, GlobalJSON{p.Name, p.Value})
 		}
 	})
-	for name, value := range map[string]string{clusterName: s.DefaultName, clusterID: s.ClusterID()} {
+	for name, value := range s.defaults() {
 		if !slices.ContainsFunc(list, func(g GlobalJSON) bool { return g.Name == name }) {
 			list = append(list, GlobalJSON{name, value})
 		}
@@ -58,13 +56,20 @@ func (s *Globals) globals(context.Context, api.Params) []GlobalJSON {
 	return list
 }
 
+// defaults returns the global parameters that exist even if they were never set.
+func (s *Globals) defaults() map[string]string {
+	return map[string]string{clusterName: s.DefaultName, clusterID: s.ClusterID()}
+}
+
 func (s *Globals) findGlobal(name string) (found GlobalJSON, ok bool) {
-	for _, g := range s.globals(context.Background(), nil) {
-		if g.Name == name {
-			return g, true
-		}
+	var p topology.Parameter
+	if s.Defs.View(func(t *topology.Topology) { p, ok = t.Parameter("", "", name) }); ok {
+		return GlobalJSON{name, p.Value}, true
 	}
-	return GlobalJSON{}, false
+	if value, ok := s.defaults()[name]; ok {
+		return GlobalJSON{name, value}, true
+	}
+	return found, false
 }
 
 func (s *Globals) getGlobal(w http.ResponseWriter, _ *http.Request, p api.Params) error {

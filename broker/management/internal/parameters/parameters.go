@@ -67,10 +67,8 @@ func ParametersOf(t *topology.Topology, vhost string) (list []ParameterJSON) {
 			"pattern": j.Pattern, "definition": j.Definition, "priority": j.Priority, "apply-to": string(j.ApplyTo),
 		}, vhost, spec.OperatorPolicyComponent, x.Name})
 	}
-	for _, p := range t.Parameters() {
-		if p.VHost == vhost {
-			list = append(list, ParameterJSON{p.Value, vhost, p.Component, p.Name})
-		}
+	for _, p := range t.ParametersIn(vhost) {
+		list = append(list, ParameterJSON{p.Value, vhost, p.Component, p.Name})
 	}
 	if limits := t.Limits(vhost); len(limits) > 0 {
 		value := make(map[string]any, len(limits))
@@ -100,6 +98,13 @@ func (s *Runtime) parameters(ctx context.Context, p api.Params) []ParameterJSON 
 // Find returns the runtime parameter identified by the request path.
 func (s *Runtime) Find(p api.Params) (found ParameterJSON, ok bool) {
 	s.Defs.View(func(t *topology.Topology) {
+		if x, stored := t.Parameter(p["vhost"], p["component"], p["name"]); stored {
+			found, ok = ParameterJSON{x.Value, x.VHost, x.Component, x.Name}, true
+			return
+		}
+		if p["component"] != spec.OperatorPolicyComponent && p["component"] != spec.VHostLimitsComponent {
+			return
+		}
 		list := ParametersOf(t, p["vhost"])
 		i := slices.IndexFunc(list, func(x ParameterJSON) bool { return x.Component == p["component"] && x.Name == p["name"] })
 		if i >= 0 {

@@ -34,14 +34,14 @@ func (s *Policies) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET " + path + " " + path + "/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: api.ListOf(s.all), Query: api.Listing, Response: []PolicyJSON{},
+			Cost: api.Total, Handler: api.ListOf(s.all), Query: api.Listing, Response: []PolicyJSON{},
 		},
 		{Match: "GET " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.get, Response: PolicyJSON{}},
 		{
 			Match: "PUT " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed,
-			Handler: s.put, Creates: true, Body: "pattern:string! definition:object! priority:integer apply-to:string",
+			Cost: api.Total, Handler: s.put, Creates: true, Body: "pattern:string! definition:object! priority:integer apply-to:string",
 		},
-		{Match: "DELETE " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.del},
+		{Match: "DELETE " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Cost: api.Total, Handler: s.del},
 	}
 }
 

@@ -105,17 +105,12 @@ func (s *Actions) ofStream(w http.ResponseWriter, r *http.Request, p api.Params)
 
 // ofBindings makes the checks that core.CheckBinding makes on a binding's source.
 func (s *Actions) ofBindings(r *http.Request, vhost, stream string) (anySource bool, refused []bindingName) {
-	var sources []string
 	var bindings []bindingName
 	topics := make(map[string]bool)
 	s.Defs.View(func(t *topology.Topology) {
-		for _, x := range t.Exchanges(vhost) {
-			if x.Name != "" {
-				sources, topics[x.Name] = append(sources, x.Name), x.Type == topology.Topic
-			}
-		}
 		for _, b := range t.BindingsTo(vhost, stream, false) {
-			bindings = append(bindings, bindingName{b.Source, b.RoutingKey})
+			x := t.Exchange(vhost, b.Source)
+			bindings, topics[b.Source] = append(bindings, bindingName{b.Source, b.RoutingKey}), x != nil && x.Type == topology.Topic
 		}
 	})
 	exchange := func(name string) auth.Resource { return auth.Resource{VHost: vhost, Name: name, Exchange: true} }
@@ -126,7 +121,7 @@ func (s *Actions) ofBindings(r *http.Request, vhost, stream string) (anySource b
 		}
 		return checked[source]
 	}
-	if len(sources) <= maxChecked && !slices.ContainsFunc(sources, readable) {
+	if !readable("amq.direct") && !s.anyExchange(vhost, readable) { // the first check spares most callers the search
 		return false, nil
 	}
 	for _, b := range bindings[:min(len(bindings), maxChecked)] {
@@ -151,4 +146,16 @@ func (s *Actions) ofSuperStream(w http.ResponseWriter, r *http.Request, p api.Pa
 		a.Delete = a.Delete && allowed(r, auth.Configure, stream) && allowed(r, auth.Write, stream)
 	}
 	return api.Reply(w, a)
+}
+
+// anyExchange reports whether an exchange other than the default one matches. It assumes so if there are more than maxChecked.
+func (s *Actions) anyExchange(vhost string, matches func(name string) bool) bool {
+	var all []*topology.Exchange
+	var count int
+	s.Defs.View(func(t *topology.Topology) {
+		if count = t.ExchangeCount(vhost) - 1; count <= maxChecked {
+			all = t.Exchanges(vhost)
+		}
+	})
+	return count > maxChecked || slices.ContainsFunc(all, func(x *topology.Exchange) bool { return x.Name != "" && matches(x.Name) })
 }

@@ -40,7 +40,7 @@ func (s *Clients) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/stream/publishers/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.listPublishers, Query: api.Listing, Response: []Publisher{},
+			Cost: api.Result, Handler: s.listPublishers, Query: api.Listing, Response: []Publisher{},
 		},
 		{
 			Match: "GET /api/stream/consumers /api/stream/consumers/{vhost} /api/stream/connections/{vhost}/{name}/consumers",
@@ -48,7 +48,7 @@ func (s *Clients) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/warren/streams/{vhost}/{queue}/consumers", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
+			Cost: api.Result, Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
 		},
 	}
 }
@@ -137,32 +137,40 @@ func ActivityStatus(singleActive, active bool) string {
 	return "waiting"
 }
 
-// reports queries all nodes about the connection and the virtual host in the path. An absent parameter selects all.
-func reports(ctx context.Context, peers nodequery.Client, p api.Params) []Report {
-	request := nodequery.Request{Kind: nodequery.StreamClients, Name: p["name"]}
+// reports queries all nodes about the connection and the virtual host in the path. An absent parameter selects all. If streams
+// are given, a node may leave out the connections that do not use them.
+func reports(ctx context.Context, peers nodequery.Client, p api.Params, streams ...queue.ID) []Report {
+	request := nodequery.Request{Kind: nodequery.StreamClients, Name: p["name"], Queues: streams}
 	if vhost, named := p["vhost"]; named {
 		request.VHosts = []string{vhost}
 	}
 	return nodequery.Collect[Report](ctx, peers, request)
 }
 
-// checkPath checks the connection or the stream that the path names.
-func (s *Clients) checkPath(r *http.Request, p api.Params) (err error) {
-	switch {
-	case p["name"] != "":
-		err = s.CheckConnection(r, p)
-	case p["queue"] != "":
-		_, err = s.Defs.FindQueue(p)
+// reportsOfPath checks the connection or the stream that the path names, and returns the reports.
+func (s *Clients) reportsOfPath(r *http.Request, p api.Params) ([]Report, error) {
+	var streams []queue.ID
+	if p["name"] != "" {
+		if err := s.CheckConnection(r, p); err != nil {
+			return nil, err
+		}
+	} else if p["queue"] != "" {
+		q, err := s.Defs.FindQueue(p)
+		if err != nil {
+			return nil, err
+		}
+		streams = append(streams, q.ID)
 	}
-	return err
+	return reports(r.Context(), s.Peers, p, streams...), nil
 }
 
 func (s *Clients) listPublishers(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if err := s.checkPath(r, p); err != nil {
+	all, err := s.reportsOfPath(r, p)
+	if err != nil {
 		return err
 	}
 	caller, list := api.CallerOf(r.Context()), []Publisher{}
-	for _, report := range reports(r.Context(), s.Peers, p) {
+	for _, report := range all {
 		for _, x := range report.Publishers {
 			if caller.CanSeeUser(x.Connection.User) && (p["queue"] == "" || p["queue"] == x.Stream.Name) {
 				list = append(list, x)
@@ -178,11 +186,12 @@ func (s *Clients) listPublishers(w http.ResponseWriter, r *http.Request, p api.P
 }
 
 func (s *Clients) listConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if err := s.checkPath(r, p); err != nil {
+	all, err := s.reportsOfPath(r, p)
+	if err != nil {
 		return err
 	}
 	var visible []subscription
-	for _, report := range reports(r.Context(), s.Peers, p) {
+	for _, report := range all {
 		for _, k := range report.Subscriptions {
 			selected := p["queue"] == "" || p["queue"] == k.Consumer.Stream.Name
 			if selected && api.CallerOf(r.Context()).CanSeeUser(k.Consumer.Connection.User) {

@@ -26,7 +26,7 @@ func (s *Groups) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/warren/streams/{vhost}/groups /api/warren/streams/{vhost}/{queue}/groups", Tag: api.Monitoring, VHost: api.VHostAccess,
-			MustExist: true, Handler: s.list, Query: api.Listing, Response: []Group{},
+			MustExist: true, Cost: api.Total, Handler: s.list, Query: api.Listing, Response: []Group{},
 		},
 		{Match: "POST /api/warren/streams/{vhost}/{queue}/groups/{name}/activate", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.activate},
 	}

@@ -18,8 +18,10 @@ import (
 type List struct {
 	Defs  api.Catalog
 	Peers nodequery.Client
-	// Streams describes the streams of the given virtual hosts that keep accepts. It sets neither Lag nor the fields of super streams.
-	Streams func(ctx context.Context, vhosts []string, keep func(queue.ID) bool) map[queue.ID]Summary
+	// IDs lists the streams of the given virtual hosts.
+	IDs func(vhosts []string) []queue.ID
+	// Streams describes the streams that still exist. It sets neither Lag nor the fields of super streams.
+	Streams func(ctx context.Context, ids []queue.ID) map[queue.ID]Summary
 }
 
 // Routes returns the route table.
@@ -31,7 +33,7 @@ func (s *List) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/warren/super-streams/{vhost}/{name}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.superStream, Response: superStreamJSON{},
+			Cost: api.Result, Handler: s.superStream, Response: superStreamJSON{},
 		},
 	}
 }
@@ -113,9 +115,9 @@ func (l *Lag) max(m *Lag) *Lag {
 // summaries maps streams to their descriptions.
 type summaries map[queue.ID]Summary
 
-// describe returns the selected streams. For each, it gets the given number of named consumers, or all if that is 0.
-func (s *List) describe(ctx context.Context, vhosts []string, keep func(queue.ID) bool, consumers int) (summaries, lagReports) {
-	all := summaries(s.Streams(ctx, vhosts, keep))
+// describe returns the streams. For each, it gets the given number of named consumers, or all if that is 0.
+func (s *List) describe(ctx context.Context, ids []queue.ID, consumers int) (summaries, lagReports) {
+	all := summaries(s.Streams(ctx, ids))
 	reports := queryLags(ctx, s.Peers, slices.Collect(maps.Keys(all)), consumers)
 	for id, x := range all {
 		x.id = id
@@ -142,32 +144,72 @@ func (all summaries) of(partitions []partition) []Summary {
 	return list
 }
 
+// listed is a stream that belongs to no super stream, or a super stream.
+type listed struct {
+	Name
+	id         queue.ID    // 0 for a super stream
+	partitions []partition // nil for a stream
+}
+
 func (s *List) list(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	all, _ := s.describe(r.Context(), s.Defs.Visible(r.Context(), p), func(queue.ID) bool { return true }, 1)
-	superStreams := make(map[Name][]partition) // nil for an ordinary exchange
-	s.Defs.View(func(t *topology.Topology) {
-		for _, x := range all {
-			for _, name := range possibleSuperStreams(t, x.VHost, x.Name) {
-				if _, seen := superStreams[Name{name, x.VHost}]; !seen {
-					superStreams[Name{name, x.VHost}], _ = partitionsOf(t, x.VHost, name)
+	var list []listed
+	superStreams, partitioned := make(map[Name]bool), make(map[queue.ID]bool)
+	for batch := range slices.Chunk(s.IDs(s.Defs.Visible(r.Context(), p)), api.MaxPageSize) {
+		s.Defs.View(func(t *topology.Topology) {
+			for _, id := range batch {
+				q := t.QueueByID(id)
+				if q == nil {
+					continue
+				}
+				list = append(list, listed{Name: Name{q.Name, q.VHost}, id: id})
+				for _, name := range possibleSuperStreams(t, q.VHost, q.Name) {
+					if superStreams[Name{name, q.VHost}] {
+						continue
+					}
+					superStreams[Name{name, q.VHost}] = true
+					partitions, _ := partitionsOf(t, q.VHost, name)
+					if partitions != nil {
+						list = append(list, listed{Name: Name{name, q.VHost}, partitions: partitions})
+					}
+					for _, partition := range partitions {
+						partitioned[partition.id] = true
+					}
 				}
 			}
-		}
+		})
+	}
+	list = slices.DeleteFunc(list, func(x listed) bool { return partitioned[x.id] })
+	slices.SortFunc(list, func(a, b listed) int {
+		return cmp.Or(strings.Compare(a.VHost, b.VHost), strings.Compare(a.Name.Name, b.Name.Name), cmp.Compare(a.id, b.id))
 	})
-	list, plain := []Summary{}, maps.Clone(all)
-	for name, partitions := range superStreams {
-		if partitions != nil {
-			list = append(list, superStreamSummary(name.VHost, name.Name, all.of(partitions)))
+	return api.Rows[listed, Summary]{List: list, Names: func(x listed) []string { return []string{x.Name.Name} }, Describe: s.summarize}.Reply(w, r)
+}
+
+func (s *List) summarize(ctx context.Context, batch []listed) ([]*Summary, error) {
+	var ids []queue.ID
+	for _, x := range batch {
+		if x.partitions == nil {
+			ids = append(ids, x.id)
 		}
-		for _, partition := range partitions {
-			delete(plain, partition.id)
+		ids = append(ids, idsOf(x.partitions)...)
+	}
+	all, _ := s.describe(ctx, ids, 1)
+	items := make([]*Summary, len(batch))
+	for i, x := range batch {
+		if x.partitions != nil {
+			items[i] = new(superStreamSummary(x.VHost, x.Name.Name, all.of(x.partitions)))
+		} else if summary, exists := all[x.id]; exists {
+			items[i] = &summary
 		}
 	}
-	list = slices.AppendSeq(list, maps.Values(plain))
-	slices.SortFunc(list, func(a, b Summary) int {
-		return cmp.Or(strings.Compare(a.VHost, b.VHost), strings.Compare(a.Name, b.Name), cmp.Compare(a.id, b.id))
-	})
-	return api.ReplyList(w, r, list)
+	return items, nil
+}
+
+func idsOf(partitions []partition) (ids []queue.ID) {
+	for _, p := range partitions {
+		ids = append(ids, p.id)
+	}
+	return ids
 }
 
 // superStreamJSON is a super stream with its details.
@@ -185,11 +227,7 @@ func (s *List) superStream(w http.ResponseWriter, r *http.Request, p api.Params)
 	if err != nil {
 		return err
 	}
-	wanted := make(map[queue.ID]bool, len(partitions))
-	for _, partition := range partitions {
-		wanted[partition.id] = true
-	}
-	all, reports := s.describe(r.Context(), []string{p["vhost"]}, func(id queue.ID) bool { return wanted[id] }, 0)
+	all, reports := s.describe(r.Context(), idsOf(partitions), 0)
 	j := superStreamJSON{PartitionDetails: all.of(partitions)}
 	j.Summary = superStreamSummary(p["vhost"], p["name"], j.PartitionDetails)
 	if j.Lag != nil {

@@ -175,10 +175,8 @@ func (s *Export) ClusterDefinitions(ctx context.Context, inspect func(*topology.
 			vhosts = append(vhosts, defineVHost(t, t.VHost(name)))
 			d.add(t, name, name)
 		}
-		for _, x := range t.Parameters() {
-			if x.VHost == "" {
-				globals = append(globals, parameters.GlobalJSON{Name: x.Name, Value: x.Value})
-			}
+		for _, x := range t.ParametersIn("") {
+			globals = append(globals, parameters.GlobalJSON{Name: x.Name, Value: x.Value})
 		}
 		d.VHosts, d.GlobalParameters = &vhosts, &globals
 		inspect(t)
