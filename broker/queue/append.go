@@ -136,7 +136,7 @@ func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 // waiting returns the pending dead letters that count toward the queue's limits. None count until the oldest has been pending for
 // deadLetterGrace, and then all do.
 func (q *Queue) waiting(m moment) waiting {
-	if q.dead.messages == 0 || m.at-q.dead.chunks[0].extra(0).death.at < deadLetterGrace {
+	if q.dead.messages == 0 || m.at-q.dead.chunks[0].firstDeath() < deadLetterGrace {
 		return waiting{}
 	}
 	return waiting{q.dead.messages, q.deadBytes}

@@ -58,9 +58,9 @@ func (c *Capture) Queued() iter.Seq[Item] {
 func (c *Capture) QueuedInLog() iter.Seq[Item] {
 	return func(yield func(Item) bool) {
 		q := Queue{settings: c.image.settings, restored: c.cut.restored, modified: c.image.modified}
-		c.image.queued.eachMessage(false, func(runs *chunk, seq uint64) bool {
+		c.image.queued.eachMessage(func(runs *chunk, seq uint64) bool {
 			var it Item
-			q.item(&it, runs, 0, seq)
+			q.item(&it, &runs.runs[0], runs.extra(0), seq)
 			return yield(it)
 		})
 	}

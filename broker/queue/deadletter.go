@@ -93,7 +93,7 @@ func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, w
 		if x != nil {
 			o := uint32(first - x.base)
 			dead.returned = clonePart(x.returned, o, o+count)
-			d := details{failed: clonePart(x.detail().failed, o, o+count), sizes: x.detail().sizes.part(o, o+count)}
+			d := details{failed: clonePart(x.detail().failed, o, o+count), sizes: clonePart(x.detail().sizes, o, o+count)}
 			if d.failed != nil || d.sizes != nil {
 				dead.details = &d
 			}

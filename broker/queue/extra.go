@@ -3,8 +3,7 @@ package queue
 // extra holds the data that few runs need: out-of-order settlements, requeue counts and per-message attributes. Bit or
 // element i belongs to sequence number base+i. Shortening the run does not change base.
 //
-// Nearby runs with equal, uniform attributes share one extra. A message published alone with a TTL therefore takes no
-// more memory than one without.
+// Nearby runs with equal, uniform attributes share one extra. In a backlog, most extras exist only in packed form; see packing.go.
 type extra struct {
 	base     uint64
 	settled  bitmap         // nil if the run has no settled messages
@@ -43,6 +42,20 @@ func (x *extra) detail() *details {
 	return x.details
 }
 
+// counted reports whether a message may have been requeued. The receiver may be nil.
+func (x *extra) counted() bool { return x != nil && (x.returned != nil || x.detail().failed != nil) }
+
+// extraSpace is the memory for a decoded extra and its uniform columns, so that they need no allocations of their own.
+type extraSpace struct {
+	extra   extra
+	details details
+	death   death
+
+	ttl                    [1]uint64
+	returned, failed, size [1]uint32
+	priority               [1]uint16
+}
+
 // explicitZeroPriority represents an explicit priority of 0 in a column. The column value 0 means that the priority is absent.
 const explicitZeroPriority = 256
 
@@ -56,13 +69,21 @@ func (m *Message) encodedPriority() uint16 {
 
 // kinds counts how many of a queue's runs have per-message TTLs or priorities.
 type kinds struct {
-	timed  int // number of runs with a per-message TTL
-	plain  int // runs without priorities
-	zero   int // number of runs whose messages all have explicit priority 0; some clients always send 0
-	ranked int // number of runs with any other priorities
+	timed  int32 // number of runs with a per-message TTL
+	plain  int32 // runs without priorities
+	zero   int32 // number of runs whose messages all have explicit priority 0; some clients always send 0
+	ranked int32 // number of runs with any other priorities
 }
 
-func (k *kinds) count(x *extra, n int) {
+// add adds n times the counts of o.
+func (k *kinds) add(o kinds, n int32) {
+	*k = kinds{timed: k.timed + n*o.timed, plain: k.plain + n*o.plain, zero: k.zero + n*o.zero, ranked: k.ranked + n*o.ranked}
+}
+
+// runs returns the total number of runs.
+func (k *kinds) runs() int { return int(k.plain) + int(k.zero) + int(k.ranked) }
+
+func (k *kinds) count(x *extra, n int32) {
 	d := x.detail()
 	if d.ttls != nil {
 		k.timed += n

@@ -162,7 +162,7 @@ func TestRepeatedClaimsOnAMessageGetTheSameProducerSequenceNumber(t *testing.T) 
 
 func TestOnlyAMessageThatHasLeftItsQueueIsRefusedAClaim(t *testing.T) {
 	s := NewState()
-	s.queues[1] = newQueue(1)
+	s.queues[1] = s.newQueue(1)
 	s.queues[1].next = 2 // message 1 has left the queue, and message 2 has not arrived
 	for seq, want := range map[uint64]bool{1: false, 2: true} {
 		if r := s.claim(&FlowChange{Queue: 1, Seq: seq}, 0); r.Status != FlowApplied || (r.Claim != nil) != want {

@@ -206,7 +206,7 @@ func TestUnguardedCommandsNeverChangeAFrozenGroupsMessages(t *testing.T) {
 			state.Each(func(q *Queue) {
 				want, existed := before[q]
 				if !existed {
-					want = contentsOf(newQueue(q.id))
+					want = contentsOf(NewState().newQueue(q.id))
 				}
 				if !reflect.DeepEqual(contentsOf(q), want) {
 					rt.Fatalf("entry %d changed queue %d", s.index, q.id)

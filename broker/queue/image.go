@@ -53,7 +53,7 @@ type queueImage struct {
 func (q *Queue) image(since uint64, cache bool) queueImage {
 	im := queueImage{
 		settings: q.settings, last: q.lastNumbers(), first: q.First(), mark: q.mark, bytes: q.bytes,
-		queued: q.list.image(false, cache), dead: q.dead.image(true, cache),
+		queued: q.list.image(cache), dead: q.dead.image(cache),
 		countsChanged:  changedAfter(q.countsChanged, since),
 		offsetsChanged: q.settings.Stream && changedAfter(q.streamOrEmpty().offsetsChanged, since),
 	}
@@ -74,7 +74,7 @@ func (q *Queue) image(since uint64, cache bool) queueImage {
 
 // memory estimates the bytes that the image does not share with its queue.
 func (im *queueImage) memory() int {
-	index := 16*(len(im.queued)+len(im.dead)) + 48*len(im.schedule.pageList()) + 96*len(im.segments)
+	index := 8*(len(im.queued)+len(im.dead)) + 48*len(im.schedule.pageList()) + 96*len(im.segments)
 	return index + 32*(len(im.modified.bySeq)+len(im.offsets))
 }
 
@@ -86,45 +86,17 @@ func (s *schedule) pageList() []schedulePage {
 	return s.pages
 }
 
-// chunkImage is an immutable encoding of a chunk. Unlike a packed chunk, its runs may have per-message data.
-type chunkImage struct {
-	*packed
-	counted bool // whether a message may have been requeued
-}
-
 // listImage is an immutable copy of a list.
-type listImage []chunkImage
+type listImage []*packed
 
-func (l *list) image(dead, cache bool) listImage {
+func (l *list) image(cache bool) listImage {
 	im := make(listImage, len(l.chunks))
 	for n, c := range l.chunks {
-		if c.packed != nil {
-			im[n].packed = c.packed
-			continue
+		im[n] = c.encoded()
+		if cache && c.packed == nil {
+			c.image = im[n]
 		}
-		encoded := c.image
-		if encoded == nil {
-			encoded = c.newImage(dead)
-		}
-		if cache {
-			c.image = encoded
-		}
-		im[n] = *encoded
 	}
-	return im
-}
-
-func (c *chunk) newImage(dead bool) *chunkImage {
-	im := &chunkImage{packed: &packed{size: len(c.runs), first: c.runs[0].first}}
-	var room [1024]byte
-	b := room[:0]
-	for i := range c.runs {
-		r, x := &c.runs[i], c.extra(i)
-		b = appendRun(b, r, &im.tail, x, dead)
-		im.tail, im.messages = *r, im.messages+uint64(r.live)
-		im.counted = im.counted || (x != nil && (x.returned != nil || x.detail().failed != nil))
-	}
-	im.runs = append(make([]byte, 0, len(b)), b...)
 	return im
 }
 
@@ -133,19 +105,14 @@ func (im listImage) after(number uint64) listImage {
 	return im[sort.Search(len(im), func(i int) bool { return im[i].tail.last() > number }):]
 }
 
-// runs yields each run with its per-message data, which may be nil. The run is reused.
-func (im listImage) runs(dead bool) iter.Seq2[*run, *extra] {
+// runs yields each run with its per-message data, which may be nil.
+func (im listImage) runs() iter.Seq2[*run, *extra] {
 	return func(yield func(*run, *extra) bool) {
-		var current run
-		for _, c := range im {
-			r := newReader(c.runs)
-			current = run{}
-			for range c.size {
-				next, x, err := r.run(&current, dead)
-				if err != nil {
-					panic("queue: a recorded run is malformed") // impossible: the bytes come from newImage or pack
-				}
-				if current = next; !yield(&current, x) {
+		for _, p := range im {
+			var c chunk
+			c.runs, c.extras = p.decode()
+			for i := range c.runs {
+				if !yield(&c.runs[i], c.extra(i)) {
 					return
 				}
 			}
@@ -155,12 +122,12 @@ func (im listImage) runs(dead bool) iter.Seq2[*run, *extra] {
 
 // eachMessage calls visit for each message until visit returns false. It passes the message's number, and a temporary chunk whose only run
 // contains the message.
-func (im listImage) eachMessage(dead bool, visit func(c *chunk, number uint64) bool) {
+func (im listImage) eachMessage(visit func(c *chunk, number uint64) bool) {
 	if len(im) == 0 {
 		return
 	}
 	c := chunk{runs: make([]run, 1), extras: make([]*extra, 1)}
-	for r, x := range im.runs(dead) {
+	for r, x := range im.runs() {
 		c.runs[0], c.extras[0] = *r, x
 		for number := r.first; number <= r.last(); number++ {
 			if number = c.nextIn(0, number); !visit(&c, number) {
@@ -174,12 +141,12 @@ func (im listImage) eachMessage(dead bool, visit func(c *chunk, number uint64) b
 func (im *queueImage) deadLetters(after uint64) iter.Seq[DeadLetter] {
 	return func(yield func(DeadLetter) bool) {
 		q := Queue{settings: im.settings, modified: im.modified}
-		im.dead.after(after).eachMessage(true, func(c *chunk, number uint64) bool { return number <= after || yield(q.deadLetterAt(c, 0, number)) })
+		im.dead.after(after).eachMessage(func(c *chunk, number uint64) bool { return number <= after || yield(q.deadLetterAt(c, 0, number)) })
 	}
 }
 
 // liveRanges yields ascending ranges, possibly adjacent, with the numbers of all messages. It decodes only the chunks that have gaps.
-func (im listImage) liveRanges(dead bool) iter.Seq[Range] {
+func (im listImage) liveRanges() iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		for n, c := range im {
 			if all := (Range{First: c.first, Last: c.tail.last()}); rangeSize(all) == c.messages {
@@ -188,7 +155,7 @@ func (im listImage) liveRanges(dead bool) iter.Seq[Range] {
 				}
 				continue
 			}
-			for r, x := range im[n : n+1].runs(dead) {
+			for r, x := range im[n : n+1].runs() {
 				for first := r.first; first <= r.last(); {
 					part := r.intactPart(x, first)
 					if first = part.Next(); !yield(Range{First: part.First, Last: first - 1}) {

@@ -9,11 +9,13 @@ import (
 // pending dead letters, ordered by dead letter number.
 type list struct {
 	chunks   []*chunk // nonempty chunks; call list.at to unpack a chunk before using its runs
-	opened   *opened  // tracks the older chunks that are currently unpacked; nil until the first is unpacked
 	spare    *chunk   // an empty chunk, kept for reuse
 	messages uint64
 	kinds    kinds
 	owned    ownedBytes
+
+	opened      *opened // the older chunks of plain runs that are currently unpacked; nil until the first is unpacked
+	groupOpened *opened // the same for chunks with per-message data; shared by all lists of a State
 
 	read  position // position of the last read
 	write position // position of the last settlement
@@ -23,26 +25,73 @@ type list struct {
 type position struct{ chunk, run int }
 
 // seek moves p to the first run that ends at or after seq, and returns false if there is none. Access is usually sequential or at the head,
-// so seek tries the run at p, the next run and the first run before it falls back to a binary search.
+// so seek tries the position p, the next one and the first one before it falls back to a binary search.
 func (l *list) seek(seq uint64, p *position) bool {
-	if n := len(l.chunks); n == 0 || l.chunks[n-1].last() < seq {
+	if !l.seekChunk(seq, p) {
 		return false
 	}
-	if l.isAt(*p, seq) {
-		return true
-	}
-	if next := l.nextPosition(*p); l.isAt(next, seq) {
-		*p = next
-		return true
-	}
-	if l.chunks[0].last() >= seq && l.at(0).runs[0].last() >= seq {
-		*p = position{}
-		return true
-	}
-	p.chunk = sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].last() >= seq })
-	runs := l.at(p.chunk).runs
-	p.run = sort.Search(len(runs), func(i int) bool { return runs[i].last() >= seq })
+	p.run = l.at(p.chunk).seek(seq, p.run)
 	return true
+}
+
+// seekChunk is like seek, but finds only the chunk, and does not unpack it.
+func (l *list) seekChunk(seq uint64, p *position) bool {
+	n, i := len(l.chunks), p.chunk
+	switch {
+	case i < n && l.chunks[i].last() >= seq && (i == 0 || l.chunks[i-1].last() < seq):
+		return true
+	case n == 0 || l.chunks[n-1].last() < seq:
+		return false
+	case i+1 < n && l.chunks[i].last() < seq && l.chunks[i+1].last() >= seq:
+		i++
+	case l.chunks[0].last() >= seq:
+		i = 0
+	default:
+		i = sort.Search(n, func(i int) bool { return l.chunks[i].last() >= seq })
+	}
+	*p = position{chunk: i}
+	return true
+}
+
+// seek returns the first run that ends at or after seq, which must exist. It tries run i first.
+func (c *chunk) seek(seq uint64, i int) int {
+	runs := c.runs
+	switch {
+	case i < len(runs) && runs[i].last() >= seq && (i == 0 || runs[i-1].last() < seq):
+		return i
+	case i+1 < len(runs) && runs[i].last() < seq && runs[i+1].last() >= seq:
+		return i + 1
+	case runs[0].last() >= seq:
+		return 0
+	}
+	return sort.Search(len(runs), func(i int) bool { return runs[i].last() >= seq })
+}
+
+// find returns the run of an unsettled message and its per-message data, or a nil run. The results must not be modified. Priorities and
+// TTLs make lookups jump around in a backlog, so find decodes a short run with per-message data alone, and leaves its chunk packed.
+func (l *list) find(seq uint64) (r *run, x *extra) {
+	if !l.seekChunk(seq, &l.read) {
+		return nil, nil
+	}
+	if p := l.chunks[l.read.chunk].packed; p != nil && p.extras {
+		at := p.cursor()
+		for at.run.last() < seq {
+			at.next()
+		}
+		if seq < at.run.first || at.settledAt(uint32(seq-at.run.first)) {
+			return nil, nil
+		}
+		if at.run.count < longRun {
+			return at.decode()
+		}
+	}
+	c := l.at(l.read.chunk)
+	i := c.seek(seq, l.read.run)
+	l.read.run = i
+	if seq < c.runs[i].first || c.nextIn(i, seq) != seq {
+		return nil, nil
+	}
+	return &c.runs[i], c.extra(i)
 }
 
 func (l *list) nextPosition(p position) position {
@@ -52,34 +101,9 @@ func (l *list) nextPosition(p position) position {
 	return position{p.chunk + 1, 0}
 }
 
-// isAt reports whether p is the position of the first run that ends at or after seq.
-func (l *list) isAt(p position, seq uint64) bool {
-	if p.chunk >= len(l.chunks) || p.run >= l.chunks[p.chunk].size() {
-		return false
-	}
-	if l.chunks[p.chunk].last() < seq || (p.chunk > 0 && l.chunks[p.chunk-1].last() >= seq) {
-		return false
-	}
-	runs := l.at(p.chunk).runs
-	return runs[p.run].last() >= seq && (p.run == 0 || runs[p.run-1].last() < seq)
-}
-
 // push appends a run without merging it. The caller has already assigned the run's sequence numbers.
 func (l *list) push(r run, x *extra) {
-	n := len(l.chunks)
-	if n == 0 || l.chunks[n-1].size() >= chunkRuns {
-		if n > newChunks {
-			l.chunks[n-1-newChunks].pack()
-		}
-		c := l.spare
-		if c == nil {
-			c = &chunk{}
-		}
-		l.spare = nil
-		l.chunks = append(l.chunks, c)
-		n++
-	}
-	l.at(n-1).push(r, x)
+	l.tail(x).push(r, x)
 	l.messages += uint64(r.live)
 	l.kinds.count(x, 1)
 	l.owned.add(x, r.bytes)
@@ -89,8 +113,8 @@ func (l *list) push(r run, x *extra) {
 // being applied may be merged. An older run may be represented differently on a replica restored from a snapshot, so merging with it could
 // make the replicas diverge.
 func (l *list) extend(r run, x *extra) {
-	if n := len(l.chunks); n > 0 {
-		c := l.at(n - 1)
+	if n := len(l.chunks); n > 0 && l.chunks[n-1].growing {
+		c := l.chunks[n-1]
 		i := len(c.runs) - 1
 		last := &c.runs[i]
 		if last.index == r.index && last.at == r.at && last.ordinal+last.count == r.ordinal && last.first+uint64(last.count) == r.first && x.like(c.extra(i)) {
@@ -136,6 +160,8 @@ func (l *list) settle(r Range, total *removed) {
 	}
 	if from < to {
 		l.removeChunks(from, to)
+	} else {
+		l.joinSparse(l.write.chunk)
 	}
 	l.messages -= total.messages - messages
 }
@@ -200,127 +226,4 @@ func (l *list) live(r Range) (n uint64) {
 		r.First = last + 1
 	}
 	return n
-}
-
-// If messages are published one at a time, the backlog has one run per message. To save memory, idle chunks of runs are packed to about a
-// quarter of their size. A chunk stays unpacked if it is new, was recently used, or has per-message data (type extra). Packing is
-// transparent, because list.at unpacks a chunk before returning it.
-
-var (
-	chunkRuns = 64 // maximum runs per chunk; tests lower it
-	newChunks = 16 // number of newest chunks left unpacked, so short queues are never packed
-)
-
-// openChunks is how many older chunks stay unpacked. Deliveries and settlements often use different chunks, so 1 would cause thrashing.
-const openChunks = 4
-
-// opened is a ring of the most recently unpacked chunks.
-type opened struct {
-	chunks [openChunks]*chunk
-	turn   int
-}
-
-// packed holds the runs of a chunk in the snapshot encoding.
-type packed struct {
-	runs     []byte
-	size     int
-	first    uint64 // sequence number of the first message
-	messages uint64
-	newest   int64 // latest append time of any run; may differ from tail.at due to clock skew between leaders
-	tail     run   // the last run
-}
-
-// at returns chunk i, unpacking it if needed. Only a few older chunks stay unpacked, so a later call may pack this chunk again. Callers
-// must therefore fetch the chunk again after accessing another one.
-func (l *list) at(i int) *chunk {
-	if c := l.chunks[i]; c.packed == nil {
-		return c
-	}
-	return l.open(i)
-}
-
-func (l *list) open(i int) *chunk {
-	if l.opened == nil {
-		l.opened = new(opened)
-	}
-	o, c := l.opened, l.chunks[i]
-	if before := o.chunks[o.turn]; before != nil {
-		before.pack()
-	}
-	o.chunks[o.turn] = c
-	o.turn = (o.turn + 1) % openChunks
-	c.unpack()
-	return c
-}
-
-// pack compresses the chunk's runs to save memory. It does nothing if any run has per-message data (type extra).
-func (c *chunk) pack() {
-	if c.packed != nil || len(c.runs) == 0 {
-		return
-	}
-	for _, x := range c.extras {
-		if x != nil {
-			return
-		}
-	}
-	var (
-		room   [1024]byte
-		b      = room[:0]
-		before run
-		p      = packed{size: len(c.runs), first: c.runs[0].first, newest: c.runs[0].at}
-	)
-	for i := range c.runs {
-		r := &c.runs[i]
-		b = appendRun(b, r, &before, nil, false)
-		before = *r
-		p.messages += uint64(r.live)
-		p.newest = max(p.newest, r.at)
-	}
-	p.runs, p.tail = append(make([]byte, 0, len(b)), b...), before
-	c.packed = &p
-	c.runs, c.extras, c.image = nil, nil, nil
-}
-
-// unpack undoes pack.
-func (c *chunk) unpack() {
-	r := newReader(c.packed.runs)
-	c.runs = make([]run, c.packed.size)
-	var before run
-	for i := range c.runs {
-		c.runs[i] = r.packedRun(&before)
-		before = c.runs[i]
-	}
-	c.packed = nil
-}
-
-// packedRun decodes one run of a packed chunk.
-func (r *reader) packedRun(before *run) run {
-	v, _, err := r.run(before, false)
-	if err != nil {
-		panic("queue: a packed run is malformed") // impossible: the bytes come from chunk.pack
-	}
-	return v
-}
-
-// append appends the runs to a snapshot. Each run is encoded relative to the previous one, so only the first must be re-encoded.
-func (p *packed) append(dst []byte, before *run) []byte {
-	r := newReader(p.runs)
-	first := r.packedRun(&run{})
-	return append(appendRun(dst, &first, before, nil, false), r.Rest()...)
-}
-
-// size returns the number of runs.
-func (c *chunk) size() int {
-	if c.packed != nil {
-		return c.packed.size
-	}
-	return len(c.runs)
-}
-
-// end returns the last run.
-func (c *chunk) end() *run {
-	if c.packed != nil {
-		return &c.packed.tail
-	}
-	return &c.runs[len(c.runs)-1]
 }

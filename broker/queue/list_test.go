@@ -8,9 +8,9 @@ import (
 
 // useSmallChunks shrinks chunks for the duration of the test, so that short queues are packed too.
 func useSmallChunks(t testing.TB, runs, unpacked int) {
-	before := [2]int{chunkRuns, newChunks}
-	t.Cleanup(func() { chunkRuns, newChunks = before[0], before[1] })
-	chunkRuns, newChunks = runs, unpacked
+	before := [...]int{chunkRuns, newChunks, tailRuns, groupOpenChunks}
+	t.Cleanup(func() { chunkRuns, newChunks, tailRuns, groupOpenChunks = before[0], before[1], before[2], before[3] })
+	chunkRuns, newChunks, tailRuns, groupOpenChunks = runs, unpacked, 1, 2
 }
 
 // Messages published one at a time, with distinct timestamps, take only a few bytes each.

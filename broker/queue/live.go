@@ -11,7 +11,7 @@ import (
 
 // LiveEntries calls yield, in index order, for each entry in [first, last] that holds an unsettled message, a scheduled
 // or retained message, or a pending dead letter. The ordinals are sorted and unique, and their slice is reused between calls.
-// Iteration stops when yield returns false.
+// Iteration stops when yield returns false. The callback must not access the state.
 //
 // It costs O(nonempty queues + dead letter runs + results). Callers that hold a lock should request few entries at a
 // time.
@@ -68,12 +68,14 @@ func compareStrictly(a, b uint32) int {
 	return cmp.Compare(a, b)
 }
 
-// stretch is a cursor over a queue's runs, or over a single run of dead letters.
+// stretch is a cursor over a queue's runs, or over a single run of dead letters. It reads packed chunks without unpacking them. Many
+// cursors advance in turn, so they would keep packing each other's chunks.
 type stretch struct {
-	list  *list // nil for a single run of dead letters
-	at    position
-	chunk *chunk
-	index uint64
+	list   *list // nil for a single run of dead letters
+	at     position
+	chunk  *chunk
+	packed *packedCursor // set instead of chunk and at.run while the cursor is in a packed chunk
+	index  uint64
 
 	schedule *schedule       // set for a cursor over scheduled messages; "at" then indexes the schedule's pages, and list and chunk are nil
 	retained *retained.Index // set for retained messages; only index is then used
@@ -91,10 +93,24 @@ func (s *State) stretches(first, last uint64) stretches {
 			found = append(found, at)
 		}
 		for _, c := range q.dead.chunks {
-			for i := range c.runs {
-				if index := c.runs[i].index; index >= first && index <= last {
-					found = append(found, stretch{at: position{run: i}, chunk: c, index: index})
-				}
+			found = c.appendStretches(found, first, last)
+		}
+	}
+	return found
+}
+
+// appendStretches appends a separate cursor for each of the chunk's runs in log entries [first, last].
+func (c *chunk) appendStretches(found stretches, first, last uint64) stretches {
+	for i := range c.runs {
+		if index := c.runs[i].index; index >= first && index <= last {
+			found = append(found, stretch{at: position{run: i}, chunk: c, index: index})
+		}
+	}
+	if p := c.packed; p != nil && p.maxIndex >= first && p.minIndex <= last {
+		at := p.cursor()
+		for more := true; more; more = at.next() {
+			if index := at.run.index; index >= first && index <= last {
+				found = append(found, stretch{packed: new(at), index: index})
 			}
 		}
 	}
@@ -107,9 +123,32 @@ func (l *list) from(first uint64) (stretch, bool) {
 	if at == len(l.chunks) {
 		return stretch{}, false
 	}
-	c := l.at(at)
-	run := sort.Search(len(c.runs), func(i int) bool { return c.runs[i].index >= first })
-	return stretch{list: l, at: position{at, run}, chunk: c, index: c.runs[run].index}, true
+	s := stretch{list: l, at: position{chunk: at}}
+	s.enterChunk()
+	if c := s.chunk; c != nil {
+		s.at.run = sort.Search(len(c.runs), func(i int) bool { return c.runs[i].index >= first })
+	}
+	for s.run().index < first {
+		s.packed.next()
+	}
+	s.index = s.run().index
+	return s, true
+}
+
+// enterChunk moves the cursor to the first run of the chunk s.at.chunk.
+func (s *stretch) enterChunk() {
+	s.at.run, s.chunk, s.packed = 0, s.list.chunks[s.at.chunk], nil
+	if p := s.chunk.packed; p != nil {
+		s.chunk, s.packed = nil, new(p.cursor())
+	}
+}
+
+// run returns the current run. Its field live is not valid.
+func (s *stretch) run() *run {
+	if s.packed != nil {
+		return &s.packed.run
+	}
+	return &s.chunk.runs[s.at.run]
 }
 
 // next advances to the queue's next run. It does not go beyond the given entry index.
@@ -124,12 +163,17 @@ func (s *stretch) next(last uint64) (ok bool) {
 	if s.list == nil {
 		return false
 	}
-	s.at = s.list.nextPosition(s.at)
-	if s.at.chunk >= len(s.list.chunks) {
+	switch {
+	case s.packed != nil && s.packed.next():
+	case s.chunk != nil && s.at.run+1 < len(s.chunk.runs):
+		s.at.run++
+	case s.at.chunk+1 < len(s.list.chunks):
+		s.at.chunk++
+		s.enterChunk()
+	default:
 		return false
 	}
-	s.chunk = s.list.at(s.at.chunk)
-	s.index = s.chunk.runs[s.at.run].index
+	s.index = s.run().index
 	return s.index <= last
 }
 
@@ -140,6 +184,14 @@ func (s *stretch) ordinals(ordinals []uint32) []uint32 {
 	}
 	if s.schedule != nil {
 		return append(ordinals, s.scheduledRecord().ordinal)
+	}
+	if at := s.packed; at != nil {
+		for n := range at.run.count {
+			if !at.settledAt(n) {
+				ordinals = append(ordinals, at.run.ordinal+n)
+			}
+		}
+		return ordinals
 	}
 	c := s.chunk
 	r := &c.runs[s.at.run]

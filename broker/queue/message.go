@@ -105,11 +105,10 @@ func (q *Queue) RunAt(seq uint64) (messages, averageBytes int) {
 	if s, ok := q.SegmentFrom(seq); ok && s.Next(seq) == seq {
 		return int(s.Messages()), int(s.Bytes / s.Messages())
 	}
-	_, ok := q.Lookup(seq) // also moves q.read to the run
-	if !ok {
+	r, _ := q.find(seq)
+	if r == nil {
 		return 0, 0
 	}
-	r := &q.at(q.read.chunk).runs[q.read.run]
 	return int(r.live), int(r.bytes / r.live)
 }
 

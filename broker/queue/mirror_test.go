@@ -106,8 +106,8 @@ func TestMirroredStreamKeepsSizesAndRuns(t *testing.T) {
 	}
 	p.source.archive(1, 3)
 	p.round()
-	if source, q := p.source.state.Queue(1), p.copy.state.Queue(1); q.Bytes() != source.Bytes() || q.runCount() != 6 {
-		t.Errorf("%d bytes in %d runs, want %d in 6", q.Bytes(), q.runCount(), source.Bytes())
+	if source, q := p.source.state.Queue(1), p.copy.state.Queue(1); q.Bytes() != source.Bytes() || q.kinds.runs() != 6 {
+		t.Errorf("%d bytes in %d runs, want %d in 6", q.Bytes(), q.kinds.runs(), source.Bytes())
 	}
 }
 

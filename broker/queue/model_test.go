@@ -550,6 +550,10 @@ func (l *list) checkShape(t rapid.TB) {
 	last, live, of := uint64(0), uint64(0), kinds{}
 	for n := range l.chunks {
 		c := l.at(n)
+		if c.growing && n < len(l.chunks)-1 {
+			t.Fatalf("chunk %d of %d is growing", n, len(l.chunks))
+		}
+		checkImage(t, c)
 		if len(c.runs) == 0 || len(c.runs) > chunkRuns || (c.extras != nil && len(c.extras) != len(c.runs)) {
 			t.Fatalf("chunk of %d runs, %d extras", len(c.runs), len(c.extras))
 		}

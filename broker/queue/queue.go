@@ -48,7 +48,10 @@ type Queue struct {
 	fresh           uint64 // first dead letter number assigned in the Apply call deadLetterApply; only runs from here on may be merged
 }
 
-func newQueue(id ID) *Queue { return &Queue{id: id, settings: &noSettings, next: 1} }
+// newQueue returns an empty queue for the state, without adding it.
+func (s *State) newQueue(id ID) *Queue {
+	return &Queue{id: id, settings: &noSettings, next: 1, list: list{groupOpened: s.opened}, dead: list{groupOpened: s.opened}}
+}
 
 // ID returns the queue's ID.
 func (q *Queue) ID() ID { return q.id }
@@ -111,7 +114,7 @@ func (q *Queue) After(seq uint64) (it Item, ok bool) {
 		return it, false
 	}
 	c, i := q.at(q.read.chunk), q.read.run
-	q.item(&it, c, i, c.nextIn(i, max(seq+1, c.runs[i].first)))
+	q.item(&it, &c.runs[i], c.extra(i), c.nextIn(i, max(seq+1, c.runs[i].first)))
 	return it, true
 }
 
@@ -120,19 +123,15 @@ func (q *Queue) Lookup(seq uint64) (it Item, ok bool) {
 	if files := q.streamOrEmpty().archive.From(seq); len(files) > 0 && files[0].Next(seq) == seq {
 		return segmentItem(&files[0].Segment, seq), true
 	}
-	if !q.seek(seq, &q.read) {
+	r, x := q.find(seq)
+	if r == nil {
 		return it, false
 	}
-	c, i := q.at(q.read.chunk), q.read.run
-	if seq < c.runs[i].first || c.nextIn(i, seq) != seq {
-		return it, false
-	}
-	q.item(&it, c, i, seq)
+	q.item(&it, r, x, seq)
 	return it, true
 }
 
-func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
-	r := &c.runs[i]
+func (q *Queue) item(it *Item, r *run, x *extra, seq uint64) {
 	it.Seq = seq
 	it.Ref = Ref{Index: r.index, Ordinal: r.ordinal + uint32(seq-r.first)}
 	it.At = time.Unix(0, r.at)
@@ -142,7 +141,7 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	}
 	it.Modification = q.modified.bySeq[seq]
 	it.Delivered = q.restored != nil && seq <= q.restored.Delivered
-	if x := c.extra(i); x != nil {
+	if x != nil {
 		o, d := uint32(seq-x.base), x.detail()
 		it.Returned = x.returned.get(o)
 		it.Failed = it.Modification.failures(q.failures(x, o))
@@ -181,20 +180,18 @@ func (q *Queue) deadline(at int64, ttl uint64) time.Time {
 	return time.Unix(0, at+int64(least))
 }
 
-// oldest returns the lowest entry index that the queue needs. It scans all dead letters, because they are not in log
+// oldest returns the lowest entry index that the queue needs. It scans all chunks of dead letters, because they are not in log
 // order.
 func (q *Queue) oldest() (index uint64, ok bool) {
 	if len(q.chunks) > 0 {
-		index, ok = q.at(0).runs[0].index, true
+		index, ok = q.chunks[0].head().index, true
 	}
 	if first, found := q.schedule.stretchFrom(0); found && (!ok || first.index < index) {
 		index, ok = first.index, true
 	}
 	for _, c := range q.dead.chunks {
-		for i := range c.runs {
-			if !ok || c.runs[i].index < index {
-				index, ok = c.runs[i].index, true
-			}
+		if first := c.minIndex(); !ok || first < index {
+			index, ok = first, true
 		}
 	}
 	return index, ok
@@ -224,5 +221,5 @@ func (q *Queue) MessagesAfter(index uint64) uint64 {
 	if !ok {
 		return 0
 	}
-	return min(q.messages, q.next-s.chunk.runs[s.at.run].first)
+	return min(q.messages, q.next-s.run().first)
 }

@@ -74,7 +74,7 @@ func (q *recordedQueue) lacking() (messages, bytes uint64) {
 	for r := range q.scheduledRecords() {
 		messages, bytes = messages+1, bytes+uint64(r.size)
 	}
-	for r := range q.start.dead.after(after[deadList]).runs(true) {
+	for r := range q.start.dead.after(after[deadList]).runs() {
 		messages, bytes = messages+uint64(r.live), bytes+uint64(r.bytes)
 	}
 	return messages + uint64(len(q.dead)), bytes
@@ -94,7 +94,7 @@ func share(total, from, to, n uint64) uint64 {
 func (q *recordedQueue) queuedRuns() iter.Seq2[*run, *extra] {
 	return func(yield func(*run, *extra) bool) {
 		after := q.copy.last[queuedList]
-		for r, x := range q.start.queued.after(after).runs(false) {
+		for r, x := range q.start.queued.after(after).runs() {
 			if r.last() > after && !yield(r, x) {
 				return
 			}

@@ -119,7 +119,7 @@ func (im *queueImage) trimStep(copyFirst uint64) *trimStream {
 	for i := range im.segments {
 		step.messages += im.segments[i].Overlap(step.checked)
 	}
-	for r := range im.queued.liveRanges(false) {
+	for r := range im.queued.liveRanges() {
 		if r.First = max(r.First, step.checked.First); r.First <= r.Last {
 			step.messages += rangeSize(r)
 		}
@@ -128,7 +128,7 @@ func (im *queueImage) trimStep(copyFirst uint64) *trimStream {
 }
 
 func (im *queueImage) queueSteps(yield func(mirrorStep) bool) {
-	live := [listKinds]iter.Seq[Range]{im.queued.liveRanges(false), im.schedule.liveRanges, im.dead.liveRanges(true)}
+	live := [listKinds]iter.Seq[Range]{im.queued.liveRanges(), im.schedule.liveRanges, im.dead.liveRanges()}
 	for kind := range listKinds {
 		if im.last[kind] > 0 && !keepSteps(kind, im.last[kind], live[kind], yield) {
 			return
@@ -205,7 +205,7 @@ func (im *queueImage) countSteps(yield func(mirrorStep) bool) bool {
 			if !im.queued[n].counted {
 				continue
 			}
-			for r, x := range im.queued[n : n+1].runs(false) {
+			for r, x := range im.queued[n : n+1].runs() {
 				for seq := r.first; x != nil && seq <= r.last(); seq++ {
 					o := uint32(seq - x.base)
 					counts := uint64(x.detail().failed.get(o))<<32 | uint64(x.returned.get(o))

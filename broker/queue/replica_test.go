@@ -202,6 +202,8 @@ func TestReplicasAgree(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		chunkRuns = rapid.SampledFrom([]int{64, 2, 3}).Draw(rt, "runs of a chunk")
 		newChunks = rapid.IntRange(0, 2).Draw(rt, "chunks that are not packed")
+		tailRuns = rapid.SampledFrom([]int{1, 2, 8}).Draw(rt, "runs that are packed together")
+		groupOpenChunks = rapid.IntRange(1, 3).Draw(rt, "unpacked chunks of the group")
 		s := &script{t: rt, model: newModel()}
 		a, b := NewState(), NewState()
 		for id := range ID(3) {

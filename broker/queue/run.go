@@ -90,9 +90,13 @@ func (b bitmap) previousMissing(i uint32) uint32 {
 // queue.
 type chunk struct {
 	runs   []run
-	extras []*extra    // either nil or parallel to the runs slice
-	image  *chunkImage // cached for a Recording until the runs change
-	packed *packed     // encoded form of the runs while the chunk is packed; see list.at
+	extras []*extra // either nil or parallel to the runs slice
+	image  *packed  // a cached encoding of the runs of an unpacked chunk; every change of the runs must clear it
+	packed *packed  // encoded form of the runs while the chunk is packed; see list.at
+
+	// growing is set for a list's last chunk, from its creation until the next chunk is started. Such a chunk is never packed. Packing can
+	// change the form of the last run, and whether list.extend merges a run with it must not differ between replicas.
+	growing bool
 }
 
 const (

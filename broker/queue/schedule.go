@@ -201,7 +201,7 @@ func (q *Queue) pushScheduled(m moment, l *load, k uint32, number uint64, tag du
 	record := scheduledRecord{number: number, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)}
 	s.last = number
 	s.push(record)
-	s.recordOwner(m, record.ordinal, record.size, l.readOwners().get(k))
+	q.recordScheduledOwner(m, record.ordinal, record.size, l.readOwners().get(k))
 	if m.recordings != nil {
 		m.recordings.addScheduled(q, record)
 	}

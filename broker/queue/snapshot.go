@@ -191,13 +191,7 @@ func (l *list) append(dst []byte, dead bool) []byte {
 
 func appendRun(dst []byte, r, before *run, x *extra, dead bool) []byte {
 	at := len(dst)
-	dst = append(dst, 0)
-	dst = binary.AppendVarint(dst, int64(r.index-before.index))
-	dst = binary.AppendVarint(dst, r.at-before.at)
-	dst = binary.AppendUvarint(dst, r.first-before.end())
-	dst = binary.AppendUvarint(dst, uint64(r.ordinal))
-	dst = binary.AppendUvarint(dst, uint64(r.count))
-	dst = binary.AppendUvarint(dst, uint64(r.bytes))
+	dst = appendRunHead(dst, 0, r, before)
 	if x == nil {
 		return dst
 	}
@@ -223,6 +217,16 @@ func appendRun(dst []byte, r, before *run, x *extra, dead bool) []byte {
 	}
 	dst[at] = flags
 	return dst
+}
+
+// appendRunHead encodes the part of a run that precedes its per-message data. Only this part depends on the previous run.
+func appendRunHead(dst []byte, flags byte, r, before *run) []byte {
+	dst = binary.AppendVarint(append(dst, flags), int64(r.index-before.index))
+	dst = binary.AppendVarint(dst, r.at-before.at)
+	dst = binary.AppendUvarint(dst, r.first-before.end())
+	dst = binary.AppendUvarint(dst, uint64(r.ordinal))
+	dst = binary.AppendUvarint(dst, uint64(r.count))
+	return binary.AppendUvarint(dst, uint64(r.bytes))
 }
 
 // end returns the sequence number after the run, or 1 for the zero run.
@@ -306,7 +310,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 			return nil, malformed("order of queues")
 		}
 		id += step
-		q := newQueue(id)
+		q := s.newQueue(id)
 		q.tx = s.txs.holds[id]
 		s.settings.assign(q, r.settings())
 		if err := q.restore(&r, s.level); err != nil {
@@ -415,7 +419,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 		err = q.restoreModifications(r)
 	}
 	if err == nil && scheduledOwners {
-		err = q.schedule.restoreOwners(r)
+		err = q.schedule.restoreOwners(r, q.groupOpened)
 	}
 	if err != nil {
 		return err
@@ -442,15 +446,18 @@ func (l *list) restore(r *reader, dead bool) (end uint64, err error) {
 	return before.end(), nil
 }
 
-func (r *reader) run(before *run, dead bool) (run, *extra, error) {
-	flags := r.Byte()
-	v := run{
-		index: before.index + uint64(r.Varint()),
-		at:    before.at + r.Varint(),
-		first: before.end() + r.Uvarint(),
-	}
+// runHead decodes the output of appendRunHead.
+func (r *reader) runHead(before *run) (v run, flags byte) {
+	flags = r.Byte()
+	v.index, v.at, v.first = before.index+uint64(r.Varint()), before.at+r.Varint(), before.end()+r.Uvarint()
 	v.ordinal, v.count, v.bytes = r.Uvarint32(), r.Uvarint32(), r.Uvarint32()
 	v.live = v.count
+	return v, flags
+}
+
+// run decodes and validates the output of appendRun.
+func (r *reader) run(before *run, dead bool) (run, *extra, error) {
+	v, flags := r.runHead(before)
 	sameEntry := v.index == before.index && before.count > 0
 	switch {
 	case r.Failed(), flags > allRunFlags, v.count == 0, v.first < before.end(),
@@ -463,53 +470,64 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	if flags == 0 && !dead {
 		return v, nil, nil
 	}
-	x, d := &extra{base: v.first}, details{}
+	x := r.extra(&v, flags, dead, new(extraSpace))
+	switch {
+	case r.Failed():
+		return run{}, nil, malformed("per-message data of a run")
+	case dead && !x.death.validFor(&v):
+		return run{}, nil, malformed("dead letters of a run")
+	}
+	return v, x, nil
+}
+
+// extra decodes the per-message data of v into space, and sets v.live.
+func (r *reader) extra(v *run, flags byte, dead bool, space *extraSpace) *extra {
+	x, d := &space.extra, &space.details
+	x.base = v.first
 	if dead {
-		x.death = r.death(&v)
-		if r.Failed() {
-			return run{}, nil, malformed("dead letters of a run")
-		}
+		space.death = r.death(v)
+		x.death = &space.death
 	}
-	if flags&hasSettled != 0 && !r.bitmap(&v, x) {
-		return run{}, nil, malformed("settled messages of a run")
+	if flags&hasSettled != 0 && !r.bitmap(v, x) {
+		r.Fail()
 	}
-	x.returned = readColumn[uint32](r, flags&hasReturned, &v, x)
-	d.failed = readColumn[uint32](r, flags&hasFailed, &v, x)
-	d.ttls = readColumn[uint64](r, flags&hasTTLs, &v, x)
-	d.priorities = readColumn[uint16](r, flags&hasPriorities, &v, x)
-	d.sizes = readColumn[uint32](r, flags&hasSizes, &v, x)
+	x.returned = readColumn(r, flags&hasReturned, v, x, &space.returned)
+	d.failed = readColumn(r, flags&hasFailed, v, x, &space.failed)
+	d.ttls = readColumn(r, flags&hasTTLs, v, x, &space.ttl)
+	d.priorities = readColumn(r, flags&hasPriorities, v, x, &space.priority)
+	d.sizes = readColumn(r, flags&hasSizes, v, x, &space.size)
 	if flags&hasOwner != 0 {
 		d.owner = r.Uint64()
 		if d.owner == 0 {
 			r.Fail()
 		}
 	}
-	if r.Failed() {
-		return run{}, nil, malformed("columns of a run")
-	}
 	if flags > hasSettled|hasReturned {
-		x.details = &d
+		x.details = d
 	}
-	return v, x, nil
+	return x
 }
 
-func (r *reader) death(v *run) *death {
-	d := &death{reason: Reason(r.Byte()), at: v.at + r.Varint()}
-	seq := r.Uvarint()
-	if seq == 0 {
+func (r *reader) death(v *run) death {
+	d := death{reason: Reason(r.Byte()), at: v.at + r.Varint()}
+	if seq := r.Uvarint(); seq == 0 {
 		d.refused = true
 	} else {
 		d.shift = seq - v.first
 	}
-	if d.reason < Rejected || d.reason > DeliveryLimited || seq > highest-uint64(v.count) {
-		r.Fail()
-	}
 	return d
 }
 
+func (d *death) validFor(v *run) bool {
+	return d.reason >= Rejected && d.reason <= DeliveryLimited && (d.refused || v.first+d.shift <= highest-uint64(v.count))
+}
+
+// bitmapBytes returns the size of an encoded bitmap for a run of count messages.
+func bitmapBytes(count uint32) uint64 { return (uint64(count) + 63) / 64 * 8 }
+
 // bitmap reads a run's bitmap of settled messages. At least one bit must be set, and the first and last bits must be clear.
 func (r *reader) bitmap(v *run, x *extra) bool {
-	words := r.Take((uint64(v.count) + 63) / 64 * 8)
+	words := r.Take(bitmapBytes(v.count))
 	if r.Failed() {
 		return false
 	}
@@ -524,8 +542,8 @@ func (r *reader) bitmap(v *run, x *extra) bool {
 	return v.live < v.count && !x.settled.has(0) && !x.settled.has(v.count-1)
 }
 
-// readColumn decodes the output of appendColumn. A flag of 0 means that the column was omitted.
-func readColumn[T number](r *reader, flag byte, v *run, x *extra) column[T] {
+// readColumn decodes the output of appendColumn. A flag of 0 means that the column was omitted. A uniform column is stored in space.
+func readColumn[T number](r *reader, flag byte, v *run, x *extra, space *[1]T) column[T] {
 	if flag == 0 || r.Failed() {
 		return nil
 	}
@@ -535,7 +553,8 @@ func readColumn[T number](r *reader, flag byte, v *run, x *extra) column[T] {
 		if value == 0 || value > uint64(^T(0)) {
 			r.Fail()
 		}
-		return column[T]{T(value)}
+		space[0] = T(value)
+		return space[:]
 	case form != differ, uint64(v.count) > uint64(r.Len()):
 		r.Fail()
 		return nil

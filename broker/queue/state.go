@@ -29,6 +29,7 @@ type State struct {
 
 	accounting accounting
 	settings   sharedSettings
+	opened     *opened // see list.groupOpened
 
 	flows  flow.Records
 	claims flow.Claims
@@ -99,7 +100,7 @@ func (p *progress) advance(seq uint64, ordinals []uint32, sealed []ID) {
 func NewState() *State {
 	return &State{
 		queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), settings: make(sharedSettings), claims: make(flow.Claims),
-		level: level.First,
+		level: level.First, opened: newOpened(groupOpenChunks),
 	}
 }
 
@@ -313,7 +314,7 @@ func (s *State) getOrCreate(id ID) (q *Queue, isNew bool) {
 		s.willChange(q)
 		return q, false
 	}
-	q = newQueue(id)
+	q = s.newQueue(id)
 	q.tx = s.txs.holds[id]
 	s.queues[id] = q
 	s.noteChange(q) // not willChange: a snapshot in progress has its own version of a forgotten queue, or none

@@ -23,7 +23,7 @@ const headRuns = 256_000
 // as incomplete. The cost is O(files and runs in the part), or O(1) if the stream is too short to fill one.
 func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	a := &q.streamOrEmpty().archive
-	if q.Bytes() <= bytes && a.Runs()+uint64(q.runCount()) <= headRuns {
+	if q.Bytes() <= bytes && a.Runs()+uint64(q.kinds.runs()) <= headRuns {
 		return h, false
 	}
 	runs, last := uint64(0), q.Last()
@@ -91,7 +91,7 @@ func (q *Queue) firstInLog() uint64 {
 	if len(q.chunks) == 0 {
 		return q.next
 	}
-	return q.at(0).runs[0].first
+	return q.chunks[0].head().first
 }
 
 // Since returns the sequence number of the first message appended at or after t, or NextSeq if there is no such message. It scans linearly,
@@ -207,18 +207,6 @@ func (q *Queue) MessagesFrom(seq uint64) uint64 {
 	}
 	rest := Range{First: seq, Last: q.next - 1}
 	return q.streamOrEmpty().archive.Live(rest) + q.live(rest)
-}
-
-// runCount returns the number of runs in O(1). It is too high if runs were removed from the middle of the list.
-func (l *list) runCount() int {
-	switch n := len(l.chunks); n {
-	case 0:
-		return 0
-	case 1:
-		return l.chunks[0].size()
-	default:
-		return l.chunks[0].size() + (n-2)*chunkRuns + l.chunks[n-1].size()
-	}
 }
 
 // Distance returns the number of sequence numbers in [from, to), without those that forced recoveries have skipped.

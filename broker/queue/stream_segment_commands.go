@@ -87,9 +87,9 @@ func (q *Queue) NextBoundary(limits SegmentLimits, now time.Time) (c CloseSegmen
 		limits.Bytes = min(limits.Bytes, max(own, limits.MinBytes))
 	}
 	// Restored and copied messages are old when they arrive, but each batch must not become a file.
-	loading, since := q.restored.InProgress(), max(q.at(0).runs[0].at, q.restoreRecord().CopiedAt, q.streamOrEmpty().caughtUpAt)
+	loading, since := q.restored.InProgress(), max(q.chunks[0].head().at, q.restoreRecord().CopiedAt, q.streamOrEmpty().caughtUpAt)
 	old := !loading && q.bytes >= limits.MinBytes && now.Sub(time.Unix(0, since)) >= limits.Age
-	if !old && q.bytes < limits.Bytes && q.runCount() < limits.Runs {
+	if !old && q.bytes < limits.Bytes && q.kinds.runs() < limits.Runs {
 		return c, false
 	}
 	f := q.measure(func(f *archive.File) bool { return f.Bytes >= limits.Bytes || f.Runs >= uint64(limits.Runs) })

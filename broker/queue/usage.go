@@ -106,8 +106,6 @@ func (l *load) readOwners() column[uint64] {
 }
 
 // appendByOwner appends messages [i, j) of a section to the queue, starting a new run wherever the publishing user (Owner) changes.
-//
-// Runs with an owner are not packed.
 func (q *Queue) appendByOwner(m moment, l *load, i, j uint32) {
 	for l.read(); i < j; {
 		end, bytes := i, uint64(0)
@@ -161,13 +159,14 @@ func (o *ownedBytes) remove(x *extra, bytes uint32) {
 // hasScheduledOwners is a per-queue snapshot flag. If it is set, the queue's encoding ends with the runs in schedule.owners.
 const hasScheduledOwners = 32
 
-// recordOwner records the owner of the most recently added scheduled message.
-func (s *schedule) recordOwner(m moment, ordinal, size uint32, owner uint64) {
+// recordScheduledOwner records the owner of the most recently added scheduled message.
+func (q *Queue) recordScheduledOwner(m moment, ordinal, size uint32, owner uint64) {
 	if owner == 0 {
 		return
 	}
+	s := q.schedule
 	if s.owners == nil {
-		s.owners = new(list)
+		s.owners = &list{groupOpened: q.groupOpened}
 	}
 	r := run{index: m.index, at: m.at, first: s.last, ordinal: ordinal, count: 1, live: 1, bytes: size}
 	s.owners.extend(r, (*extra)(nil).withOwner(owner, r.first))
@@ -185,8 +184,8 @@ func (s *schedule) forgetOwners(r Range) {
 
 func (s *schedule) hasOwners() bool { return s != nil && s.owners != nil }
 
-func (s *schedule) restoreOwners(r *reader) error {
-	s.owners = new(list)
+func (s *schedule) restoreOwners(r *reader, groupOpened *opened) error {
+	s.owners = &list{groupOpened: groupOpened}
 	if _, err := s.owners.restore(r, false); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ var queueGroup = declarations{
 		stored("txs").notIn(Backup|Standby, "a cut has each transaction entirely or not at all"),
 		stored("presettled").notIn(Backup|Standby, "a reservation belongs to one leader; a switchover removes its messages from the copy"),
 		derived("totals pending"),
-		local("holding settings promoted snapshot recordings index changed applies touched load"),
+		local("holding settings opened promoted snapshot recordings index changed applies touched load"),
 		local("trial"), // empty, except in the builds for upgrade tests
 	},
 	"queue.progress":        {stored("epoch seq refused")},
@@ -65,9 +65,9 @@ var queueGroup = declarations{
 	},
 
 	// Messages, as a queue stores them.
-	"queue.list":   {stored("chunks"), derived("messages owned"), local("opened spare kinds read write")},
-	"queue.chunk":  {stored("runs extras"), stored("packed").readAs("queue.Queue.List()"), local("image")},
-	"queue.packed": {stored("runs"), derived("size first messages newest tail")},
+	"queue.list":   {stored("chunks"), derived("messages owned"), local("opened groupOpened spare kinds read write")},
+	"queue.chunk":  {stored("runs extras"), stored("packed").readAs("queue.Queue.List()"), local("image growing")},
+	"queue.packed": {stored("runs"), derived("first messages newest tail minIndex maxIndex size dead"), local("kinds extras counted")},
 	"queue.run": {
 		stored("index ordinal").readAs("queue.Item.Ref"),
 		stored("at").readAs("queue.Item.At"),

@@ -1,0 +1,176 @@
+package queue
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/testtier"
+)
+
+// checkImage checks that an unpacked chunk's cached encoding and its summary match the runs.
+func checkImage(t rapid.TB, c *chunk) {
+	t.Helper()
+	if c.image == nil {
+		return
+	}
+	want := (&chunk{runs: c.runs, extras: c.extras}).encoded()
+	// These two may be set for per-message data that the encoding omits.
+	want.extras, want.counted = want.extras || c.image.extras, want.counted || c.image.counted
+	if !reflect.DeepEqual(c.image, want) {
+		t.Fatalf("the cached encoding is\n%+v, want\n%+v", c.image, want)
+	}
+}
+
+// withoutPacking runs f with limits at which no chunk is packed or joined.
+func withoutPacking(f func()) {
+	before := [...]int{chunkRuns, tailRuns}
+	chunkRuns, tailRuns = 1<<30, 1<<30
+	defer func() { chunkRuns, tailRuns = before[0], before[1] }()
+	f()
+}
+
+// smallEntries generates log entries with a few messages each, and commands for arbitrary parts of the queues.
+type smallEntries struct {
+	*rand.Rand
+	builder Builder
+	seq     uint64
+}
+
+var smallEntriesQueues = []Settings{
+	{Name: "limited", MaxLengthBytes: Limit{true, 1 << 40}, DeadLetters: true},
+	{Name: "priorities", MaxPriority: 5, DefaultPriority: 2, Quorum: true, DeadLetters: true, DeliveryLimit: Limit{true, 2}},
+	{Name: "full", MaxLength: Limit{true, 150}, MaxLengthBytes: Limit{true, 9000}, Overflow: RejectPublishDLX, DeadLetters: true},
+}
+
+func (g *smallEntries) queue() ID { return ID(1 + g.IntN(len(smallEntriesQueues))) }
+
+func (g *smallEntries) publish() []byte {
+	traits, to := g.IntN(16), []ID{g.queue()}
+	for range []int{1, 1, 1, 1, 1, 2, 3, 5, 20, 70}[g.IntN(10)] {
+		m := Message{Body: make([]byte, g.IntN(3)*g.IntN(40)), TTL: NoTTL}
+		for i, set := range []messageTrait{randomPriority, randomTTL, randomOwner, randomDue} {
+			if traits>>i&1 != 0 && g.IntN(3) > 0 {
+				set(g.Rand, &m)
+			}
+		}
+		g.builder.Add(to, &m)
+	}
+	g.seq++
+	return g.builder.Seal(Session{1, 1}, g.seq)
+}
+
+func (g *smallEntries) ranges(last uint64) (rs []Range) {
+	for range 1 + g.IntN(4) {
+		first := g.Uint64N(last + 2)
+		rs = append(rs, Range{First: first, Last: first + g.Uint64N(3)*g.Uint64N(8)})
+	}
+	return rs
+}
+
+func (g *smallEntries) next(s *State) []byte {
+	id := g.queue()
+	q := s.Queue(id)
+	switch g.IntN(12) {
+	case 0, 1:
+		return EncodeCommands(Settle{Queue: id, Kind: Ack, Ranges: g.ranges(q.next), Bytes: UnknownBytes})
+	case 2:
+		return EncodeCommands(Settle{Queue: id, Kind: Reject, Ranges: g.ranges(q.next), Bytes: UnknownBytes})
+	case 3:
+		return EncodeCommands(Requeue{Queue: id, Failed: g.IntN(2) == 0, Ranges: g.ranges(q.next)})
+	case 4:
+		return EncodeCommands(DeadLettered{Queue: id, Ranges: g.ranges(q.died)}, CancelScheduled{Queue: id, Ranges: g.ranges(q.LastScheduled())})
+	}
+	return g.publish()
+}
+
+// readsOf returns the results of reads at random positions. The seed chooses the positions.
+func readsOf(s *State, seed uint64) (results []any) {
+	rng := rand.New(rand.NewPCG(seed, seed))
+	q := s.Queue(ID(1 + rng.IntN(len(smallEntriesQueues))))
+	for range 4 {
+		seq := rng.Uint64N(q.next + 1)
+		it, found := q.Lookup(seq)
+		messages, size := q.RunAt(seq)
+		next, _ := q.After(rng.Uint64N(q.next))
+		results = append(results, it, found, messages, size, next)
+	}
+	first := rng.Uint64N(s.index + 1)
+	s.LiveEntries(first, first+rng.Uint64N(200), func(index uint64, ordinals []uint32) bool {
+		results = append(results, index, slices.Clone(ordinals))
+		return true
+	})
+	oldest, _ := q.oldest()
+	return append(results, oldest, q.MessagesAfter(first), q.DeadLetters(rng.Uint64N(q.died+1), 5), q.kinds.runs(), s.Usage())
+}
+
+// A replica that packs its chunks gives the same results and snapshots as one that never does.
+func TestPackingChangesNoResult(t *testing.T) {
+	for name, limits := range map[string]func(*testing.T){
+		"default limits": func(*testing.T) {},
+		"small chunks":   func(t *testing.T) { useSmallChunks(t, 6, 1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			limits(t)
+			g := smallEntries{Rand: newRand(t)}
+			s, reference := NewState(), NewState()
+			setup := []Command{Level{level.Known}}
+			for i, settings := range smallEntriesQueues {
+				setup = append(setup, Configure{ID(i + 1), settings})
+			}
+			s.Apply(Entry{Commands: setup})
+			reference.Apply(Entry{Commands: setup})
+			entries := uint64(testtier.Size(3000, 15_000))
+			for index := uint64(1); index <= entries; index++ {
+				e := decoded(t, index, time.Unix(1_700_000_000, int64(index)*1e7+g.Int64N(1e8)), g.next(s))
+				var want []Result
+				withoutPacking(func() { want, _ = reference.Apply(e) })
+				got, _ := s.Apply(e)
+				seed := g.Uint64()
+				if a, b := readsOf(s, seed), readsOf(reference, seed); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(a, b) {
+					t.Fatalf("entry %d: results %+v and reads\n%+v\nwant %+v and\n%+v", index, got, a, want, b)
+				}
+				if index%100 == 0 {
+					checkPackedState(t, s, reference)
+				}
+				if index%1100 == 0 {
+					s = restored(t, s)
+				}
+			}
+		})
+	}
+}
+
+func checkPackedState(t *testing.T, s, reference *State) {
+	t.Helper()
+	if !bytes.Equal(s.AppendSnapshot(nil), reference.AppendSnapshot(nil)) {
+		t.Fatalf("after entry %d, the snapshots differ", s.index)
+	}
+	for id := range s.Queues() {
+		checkShape(t, s.Queue(id))
+	}
+}
+
+// Reads pack chunks, and only a leader reads. They must leave the last run as it is, because the rest of its entry may be merged with it.
+func TestTheLastChunkIsNotPacked(t *testing.T) {
+	useSmallChunks(t, 4, 0)
+	s := (&backlogKind{traits: []messageTrait{randomTTL}}).fill(t, 1, 40)
+	q := s.Queue(1)
+	readEverything(s)
+	for seq := uint64(38); seq > 30; seq-- { // emptied chunks are still in the ring when they are reused
+		q.list.settle(Range{First: seq, Last: 40}, new(removed))
+		q.push(run{index: 100 + q.next, first: q.next, count: 1, live: 1}, nil)
+		q.next++
+		readEverything(s)
+		if last := q.chunks[len(q.chunks)-1]; last.packed != nil {
+			t.Fatalf("the last chunk is packed after the messages from %d were settled", seq)
+		}
+		q.list.settle(Range{First: q.next - 1, Last: q.next - 1}, new(removed))
+	}
+}
