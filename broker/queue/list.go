@@ -160,7 +160,7 @@ func (l *list) settle(r Range, total *removed) {
 	}
 	if from < to {
 		l.removeChunks(from, to)
-	} else {
+	} else if l.write.chunk > 0 {
 		l.joinSparse(l.write.chunk)
 	}
 	l.messages -= total.messages - messages

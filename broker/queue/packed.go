@@ -32,23 +32,25 @@ func (c *chunk) encoded() *packed {
 		return c.image
 	}
 	var room [2 * packedBytes]byte
-	b, head := room[:0], &c.runs[0]
-	p := &packed{size: int32(len(c.runs)), first: head.first, newest: head.at, minIndex: head.index}
+	b, before := room[:0], &run{}
+	p := packed{size: int32(len(c.runs)), first: c.runs[0].first, newest: c.runs[0].at, minIndex: c.runs[0].index}
 	for i := range c.runs {
-		r, x := &c.runs[i], c.extra(i)
-		if x != nil {
-			p.extras, p.dead = true, x.death != nil
-			p.counted = p.counted || x.counted()
+		r := &c.runs[i]
+		if x := c.extra(i); x == nil {
+			b = appendRunHead(b, 0, r, before)
+			p.kinds.plain++
+		} else {
+			p.extras, p.dead, p.counted = true, x.death != nil, p.counted || x.counted()
+			b = appendRun(b, r, before, x, p.dead)
+			p.kinds.count(x, 1)
 		}
-		b = appendRun(b, r, &p.tail, x, p.dead)
-		p.tail = *r
+		before = r
 		p.messages += uint64(r.live)
 		p.newest = max(p.newest, r.at)
 		p.minIndex, p.maxIndex = min(p.minIndex, r.index), max(p.maxIndex, r.index)
-		p.kinds.count(x, 1)
 	}
-	p.runs = append(make([]byte, 0, len(b)), b...)
-	return p
+	p.runs, p.tail = append(make([]byte, 0, len(b)), b...), *before
+	return &p
 }
 
 // concat returns the runs of p followed by those of next. It decodes neither.

@@ -144,11 +144,11 @@ func (l *list) joinPrevious(i int) bool {
 	return true
 }
 
-// joinSparse joins chunk i with the previous one if both have few messages left. Priorities and TTLs remove messages from all over a
-// backlog, and the fixed cost of the chunks would otherwise outweigh the remaining runs.
+// joinSparse joins chunk i, which must not be the first, with the previous one if both have few messages left. Priorities and TTLs remove
+// messages from all over a backlog, and the fixed cost of the chunks would otherwise outweigh the remaining runs.
 func (l *list) joinSparse(i int) {
 	c := l.chunks[i]
-	if i == 0 || c.extras == nil || c.growing || len(c.runs) >= chunkRuns/2 {
+	if c.extras == nil || c.growing || len(c.runs) >= chunkRuns/2 {
 		return
 	}
 	if c.packable() && l.chunks[i-1].messages()+c.messages() <= uint64(chunkRuns/2) {
