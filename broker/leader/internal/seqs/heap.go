@@ -5,6 +5,9 @@ type Heap[T interface{ Before(T) bool }] []T
 
 // Push adds x.
 func (h *Heap[T]) Push(x T) {
+	if n := len(*h); n == cap(*h) && n >= 16 { // append would double a small heap, and every queue with a backlog may have one
+		*h = append(make(Heap[T], 0, n+n/4), *h...)
+	}
 	*h = append(*h, x)
 	h.up(len(*h) - 1)
 }

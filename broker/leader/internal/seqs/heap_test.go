@@ -49,3 +49,12 @@ func TestHeapShrinks(t *testing.T) {
 		t.Errorf("capacity %d for %d elements", cap(h), len(h))
 	}
 }
+
+func TestGrowingHeapHasLittleUnusedCapacity(t *testing.T) {
+	var h Heap[key]
+	for i := range 10_000 {
+		if h.Push(key(i)); cap(h) > max(16, len(h)+len(h)/4) {
+			t.Fatalf("capacity %d for %d elements", cap(h), len(h))
+		}
+	}
+}
