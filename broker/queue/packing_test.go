@@ -162,15 +162,16 @@ func TestTheLastChunkIsNotPacked(t *testing.T) {
 	useSmallChunks(t, 4, 0)
 	s := (&backlogKind{traits: []messageTrait{randomTTL}}).fill(t, 1, 40)
 	q := s.Queue(1)
-	readEverything(s)
-	for seq := uint64(38); seq > 30; seq-- { // emptied chunks are still in the ring when they are reused
-		q.list.settle(Range{First: seq, Last: 40}, new(removed))
-		q.push(run{index: 100 + q.next, first: q.next, count: 1, live: 1}, nil)
-		q.next++
-		readEverything(s)
-		if last := q.chunks[len(q.chunks)-1]; last.packed != nil {
-			t.Fatalf("the last chunk is packed after the messages from %d were settled", seq)
-		}
-		q.list.settle(Range{First: q.next - 1, Last: q.next - 1}, new(removed))
+	q.list.settle(Range{First: q.chunks[len(q.chunks)-2].head().first, Last: 40}, new(removed))
+	q.list.settle(Range{First: q.chunks[len(q.chunks)-1].head().first, Last: 40}, new(removed))
+	if !slices.Contains(s.opened.chunks, q.spare) {
+		t.Fatal("the spare chunk is not in the ring of unpacked chunks")
+	}
+	q.push(run{index: 100, first: q.next, count: 1, live: 1}, nil)
+	for seq := range uint64(20) {
+		q.After(seq)
+	}
+	if q.chunks[len(q.chunks)-1].packed != nil {
+		t.Error("the last chunk is packed")
 	}
 }
