@@ -111,12 +111,16 @@ func (l *list) tail(x *extra) *chunk {
 			c.pack()
 		}
 	}
-	if n := len(l.chunks); n > newChunks {
-		l.chunks[n-1-newChunks].pack()
-	}
 	c := l.spare
 	if c == nil {
 		c = &chunk{}
+	}
+	if n := len(l.chunks); n > newChunks {
+		old := l.chunks[n-1-newChunks]
+		runs := old.runs
+		if old.pack(); old.packed != nil && x == nil && cap(runs) > cap(c.runs) {
+			c.runs = runs[:0] // a long backlog will probably fill this chunk too
+		}
 	}
 	l.spare, c.growing = nil, true
 	l.chunks = append(l.chunks, c)
