@@ -37,6 +37,26 @@ func TestTransientQueuesAreReconfiguredOnlyOnTheirNode(t *testing.T) {
 	}
 }
 
+func TestForEachRunsEveryCallWithBoundedConcurrency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls, failure := make([]int, 3*reconcileAtOnce), errors.New("failed")
+		began := time.Now()
+		err := forEach(func(yield func(int) bool) {
+			for i := 0; i < len(calls) && yield(i); i++ {
+			}
+		}, func(i int) error {
+			time.Sleep(time.Second)
+			if calls[i]++; i == 1 {
+				return failure
+			}
+			return nil
+		})
+		if took := time.Since(began); !errors.Is(err, failure) || took != 3*time.Second || slices.Min(calls) != 1 || slices.Max(calls) != 1 {
+			t.Errorf("got %v after %v with %d to %d calls each, want the failure after 3s with 1 call each", err, took, slices.Min(calls), slices.Max(calls))
+		}
+	})
+}
+
 // viewCounter counts how often the definitions are locked.
 type viewCounter struct {
 	definedHere

@@ -242,3 +242,14 @@ func TestQueueAndExchangeLookups(t *testing.T) {
 		t.Errorf("%d bindings from x, want 2", n)
 	}
 }
+
+func BenchmarkDeleteVHostWithManyQueues(b *testing.B) {
+	for b.Loop() {
+		b.StopTimer()
+		top := withQueues(b, 100_000, false)
+		b.StartTimer()
+		if _, err := top.Apply(DeleteVHost{Name: "/"}); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
