@@ -87,6 +87,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		if l.Type != raft.LogCommand {
 			continue
 		}
+		f.growth.addSettings(commands)
 		for _, c := range f.captures {
 			c.observe(l.Index, commands)
 		}

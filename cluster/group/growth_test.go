@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 // The log's size in bytes, not its entry count, decides when a snapshot is due and how many trailing entries are kept.
@@ -63,5 +65,16 @@ func TestIdleLogIsKeptIfASnapshotWouldCostMore(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestChangesOfSettingsCountTowardASnapshot(t *testing.T) {
+	g := newGrowth(SnapshotLimits{Entries: 4}.withDefaults(), func(uint64, uint64) {})
+	for i := range 2 {
+		g.add(uint64(i+1), 100)
+		g.addSettings([]queue.Command{queue.Revise{Queue: 1}, queue.Level{}})
+		if g.checkDue(false); len(g.due) != i {
+			t.Errorf("after %d entries, %d snapshots are due, want %d", i+1, len(g.due), i)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -18,7 +19,7 @@ import (
 // fields select the defaults.
 type SnapshotLimits struct {
 	Bytes    int64  // log bytes between snapshots; default 32 MiB
-	Entries  uint64 // entries between snapshots; limits the replay after a restart; default 16,384
+	Entries  uint64 // entries and changes of queue settings between snapshots; limits the replay after a restart; default 16,384
 	Trailing int64  // log bytes kept after a snapshot; default 16 MiB
 	// TrailingEmpty limits the log bytes kept by an idle, empty group. The default is 256 KiB.
 	TrailingEmpty int64
@@ -205,6 +206,23 @@ func (g *growth) add(index uint64, bytes int) {
 	g.end.entries++
 	if n := len(g.marks); n == 0 || g.end.bytes-g.marks[n-1].bytes >= g.limits.Trailing/marksKept {
 		g.marks = append(g.marks, g.end)
+	}
+}
+
+// addSettings counts each command that carries a queue's settings as an entry of its own. A policy change packs thousands of them into few
+// entries and bytes, but a restart must apply each one again.
+func (g *growth) addSettings(commands []queue.Command) {
+	var n uint64
+	for _, c := range commands {
+		switch c.(type) {
+		case queue.Configure, queue.Revise:
+			n++
+		}
+	}
+	if n > 0 {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.end.entries += n
 	}
 }
 
