@@ -7,7 +7,6 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,9 +29,6 @@ const (
 	// reconcileAtOnce is the maximum number of concurrent queue changes. The engine batches concurrent changes into a few log entries. This
 	// lets the reconciler keep up when clients delete many queues.
 	reconcileAtOnce = 256
-	// startAtOnce is the number of those changes that start before other goroutines get a turn. All groups work at once after a policy
-	// change, so a client's goroutine would otherwise wait behind thousands of them.
-	startAtOnce = 32
 	// compareAtOnce is the number of queues compared while a lock is held. Both locks keep log entries from being applied.
 	compareAtOnce = 256
 )
@@ -224,15 +220,13 @@ func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 func forEach[Q any](queues iter.Seq[Q], do func(Q) error) error {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
-	next, started := make(chan Q), 0
+	next, workers := make(chan Q), 0
 	for q := range queues {
-		if started++; started%startAtOnce == 0 {
-			runtime.Gosched()
-		}
-		if started > reconcileAtOnce { // reuse the goroutines, because each new one must grow its stack
+		if workers == reconcileAtOnce { // reuse the goroutines, because each new one must grow its stack
 			next <- q
 			continue
 		}
+		workers++
 		running.Go(func() {
 			for more := true; more; q, more = <-next {
 				if err := do(q); err != nil {
