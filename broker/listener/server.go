@@ -43,7 +43,7 @@ type Server struct {
 	handshakes *handshakeLimiter
 	refusals   auth.Refusals
 
-	waitingUpgrades chan struct{} // semaphore with maxWaitingUpgrades slots
+	waitingUpgrades chan struct{} // semaphore; see maxWaitingUpgrades
 
 	longLinger, shortLinger *linger
 	closeWaiters            *closeWaiters
@@ -58,7 +58,7 @@ func NewServer(cfg Config) (*Server, error) {
 	}
 	cfg = cfg.withDefaults()
 	cfg.Logger = cfg.Logger.With("category", "connection")
-	s := &Server{cfg: cfg, handshakes: newHandshakeLimiter(&cfg), waitingUpgrades: make(chan struct{}, maxWaitingUpgrades)}
+	s := &Server{cfg: cfg, handshakes: newHandshakeLimiter(&cfg), waitingUpgrades: make(chan struct{}, waitingUpgradesFor(cfg.MaxHandshakes))}
 	s.longLinger, s.shortLinger = newLingers(&cfg)
 	s.closeWaiters = newCloseWaiters(&cfg)
 	s.logins, s.closes = newTurnstile(), newTurnstile()

@@ -101,6 +101,9 @@ var (
 	errOverloaded = &refusal{http.StatusServiceUnavailable, "too many pending logins; try again later"}
 )
 
+// waitingUpgradesFor follows the limit on handshakes, which a node lowers to fit its open file limit.
+func waitingUpgradesFor(handshakes int) int { return min(maxWaitingUpgrades, max(8, handshakes/2)) }
+
 // NewWebSocket returns an endpoint whose connections count against the server's limits.
 func (s *Server) NewWebSocket(handle Handler, opts WebSocketOptions) (*WebSocket, error) {
 	if err := opts.Validate(); err != nil {

@@ -276,3 +276,11 @@ func TestWebSocketUpgradeReturns503WhenTooManyUpgradesArePending(t *testing.T) {
 	rig := &wsRig{t: t, addrs: map[string]net.Addr{"shared": ln.Addr()}}
 	rig.send("shared", upgradeRequest()).expectResponse(http.StatusServiceUnavailable, "too many pending logins")
 }
+
+func TestWaitingUpgradesFollowTheHandshakeLimit(t *testing.T) {
+	for handshakes, want := range map[int]int{0: maxWaitingUpgrades, 128: 64} { // a node with 1,024 file descriptors has 128
+		if got := cap(newTestServer(t, Config{MaxHandshakes: handshakes}).waitingUpgrades); got != want {
+			t.Errorf("with %d handshakes, %d upgrades may wait, want %d", handshakes, got, want)
+		}
+	}
+}

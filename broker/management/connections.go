@@ -41,14 +41,20 @@ func (s *clientAPI) routes() []api.Route {
 			Match: "GET /api/warren/queues/{vhost}/{queue}/publishers", Tag: api.Management, VHost: api.VHostAccess,
 			Cost: api.Result, Handler: s.queuePublishers, Query: api.Listing, Response: []Publisher{},
 		},
-		{Match: "GET /api/connections", Tag: api.Management, Cost: api.Total, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{}},
+		{
+			Match: "GET /api/connections", Tag: api.Management,
+			Cost: api.Total, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
+		},
 		{Match: "GET /api/connections/{name}", Tag: api.Management, Handler: s.getConnection, Query: api.Sampling, Response: Connection{}},
 		{Match: "DELETE /api/connections/{name}", Tag: api.Management, Handler: s.deleteConnection, Query: "X-Reason"},
 		{
 			Match: "GET /api/connections/{name}/channels", Tag: api.Management,
 			Cost: api.Result, Handler: s.connectionChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
 		},
-		{Match: "GET /api/connections/{name}/sessions", Tag: api.Management, Cost: api.Result, Handler: s.connectionSessions, Query: api.Sampling, Response: []any{}},
+		{
+			Match: "GET /api/connections/{name}/sessions", Tag: api.Management,
+			Cost: api.Result, Handler: s.connectionSessions, Query: api.Sampling, Response: []any{},
+		},
 		{
 			Match: "GET /api/connections/username/{user}", Tag: api.Owner,
 			Cost: api.Result, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
@@ -59,7 +65,10 @@ func (s *clientAPI) routes() []api.Route {
 			Cost: api.Total, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
 		},
 		{Match: "GET /api/channels", Tag: api.Management, Cost: api.Total, Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{}},
-		{Match: "GET /api/channels/{name}", Tag: api.Management, Cost: api.Result, Handler: s.getChannel, Query: "columns " + api.Sampling, Response: Channel{}},
+		{
+			Match: "GET /api/channels/{name}", Tag: api.Management,
+			Cost: api.Result, Handler: s.getChannel, Query: "columns " + api.Sampling, Response: Channel{},
+		},
 		{
 			Match: "GET /api/vhosts/{vhost}/channels", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
 			Cost: api.Total, Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{},

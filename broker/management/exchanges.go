@@ -41,7 +41,10 @@ func (s *exchangeAPI) routes() []api.Route {
 			Match: "PUT /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: s.putExchange, Creates: true, Body: "type:string durable:boolean auto_delete:boolean internal:boolean arguments:object",
 		},
-		{Match: "DELETE /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess, Cost: api.Result, Handler: s.deleteExchange, Query: "if-unused"},
+		{
+			Match: "DELETE /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
+			Cost: api.Result, Handler: s.deleteExchange, Query: "if-unused",
+		},
 	}
 }
 

@@ -212,12 +212,26 @@ func (s *nodeAPI) localNode(ctx context.Context, r *stats.Ranges) Node {
 	n.ExchangeTypes, n.EnabledPlugins = exchangeTypes(), slices.Sorted(slices.Values(append(PluginNames(), n.EnabledPlugins...)))
 	n.fill()
 	machine := s.observer.Machine(ctx, now, r)
-	churn := s.observer.Totals(ctx, r).Churn
+	churn := churnOf(ctx, s.observer, r)
 	n.More = statsOf(observe.NodeSchema, &machine, r, stats.NodeStats)
 	for name, value := range statsOf(stats.ChurnSchema, &churn, r, stats.Lengths) {
 		n.More[name] = value
 	}
 	return n
+}
+
+// churnObserver is an optional part of an Observer.
+type churnObserver interface {
+	Churn(ctx context.Context, ranges *stats.Ranges) stats.Figures
+}
+
+var _ churnObserver = (*observe.Recorder)(nil)
+
+func churnOf(ctx context.Context, o Observer, r *stats.Ranges) stats.Figures {
+	if c, ok := o.(churnObserver); ok {
+		return c.Churn(ctx, r)
+	}
+	return o.Totals(ctx, r).Churn
 }
 
 // fill replaces nil lists with empty ones, because clients do not expect null.

@@ -35,7 +35,7 @@ func (s *overviewAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/overview", Tag: api.Management,
-			Cost: api.Total, Handler: s.overview, Query: "columns disable_stats enable_queue_totals " + api.Sampling, Response: overviewJSON{},
+			Cost: api.Total, Unreserved: true, Handler: s.overview, Query: "columns disable_stats enable_queue_totals " + api.Sampling, Response: overviewJSON{},
 		},
 		{Match: "GET /api/warren/message-sizes", Tag: api.Monitoring, Handler: s.messageSizes, Query: api.Listing, Response: []class{}},
 	}

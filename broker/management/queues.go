@@ -71,7 +71,7 @@ func (s *queueAPI) routes() []api.Route {
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/explain", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Total, Handler: s.explain, Response: explainJSON{},
+			Cost: api.Total, Unreserved: true, Handler: s.explain, Response: explainJSON{},
 		},
 	}
 }

@@ -29,7 +29,10 @@ type groupAPI struct {
 func (s *groupAPI) routes() []api.Route {
 	return []api.Route{
 		{Match: "GET /api/warren/cluster", Tag: api.Monitoring, Handler: s.getCluster, Response: clusterJSON{}},
-		{Match: "GET /api/warren/groups", Tag: api.Monitoring, Cost: api.Total, Handler: s.listGroups, Query: api.Listing, Response: []groupJSON{}},
+		{
+			Match: "GET /api/warren/groups", Tag: api.Monitoring,
+			Cost: api.Total, Unreserved: true, Handler: s.listGroups, Query: api.Listing, Response: []groupJSON{},
+		},
 		{Match: "PUT /api/warren/groups/{group}/leader", Tag: api.Administrator, Handler: s.leadGroup, Selects: true, Body: "node:string!"},
 		{Match: "GET /api/warren/recovery", Tag: api.Monitoring, Handler: s.listLost, Query: api.Listing, Response: []Remains{}},
 		{Match: "POST /api/warren/recovery/{group}", Tag: api.Administrator, Handler: s.recoverGroup, Response: Remains{}},

@@ -62,10 +62,11 @@ type slowToClose struct{ *world }
 
 func (slowToClose) CloseConnection(context.Context, string, string) bool { return false }
 
-// record serves a request without a body.
+// record is like do, but returns the whole response.
 func (w *world) record(request string) *httptest.ResponseRecorder {
-	method, path, _ := strings.Cut(request, " ")
+	method, rest, _ := strings.Cut(request, " ")
+	path, body, _ := strings.Cut(rest, " ")
 	got := httptest.NewRecorder()
-	w.server.Operator().ServeHTTP(got, httptest.NewRequest(method, path, nil))
+	w.server.Operator().ServeHTTP(got, httptest.NewRequest(method, path, strings.NewReader(body)))
 	return got
 }

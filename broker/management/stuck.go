@@ -37,7 +37,10 @@ type stuckAPI struct {
 
 func (s *stuckAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "GET /api/warren/stuck /api/warren/stuck/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true, Cost: api.Total, Handler: s.stuck, Response: stuckJSON{}},
+		{
+			Match: "GET /api/warren/stuck /api/warren/stuck/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Cost: api.Total, Handler: s.stuck, Response: stuckJSON{},
+		},
 	}
 }
 
@@ -283,7 +286,7 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 			keepWorst(&j.WaitingForMemory, c)
 		}
 	}
-	churn := s.observer.Totals(ctx, &stats.Ranges{}).Churn
+	churn := churnOf(ctx, s.observer, &stats.Ranges{})
 	j.ChurnRate = min(churn.Rate(stats.ChurnSchema, int(stats.ConnectionCreated)), churn.Rate(stats.ChurnSchema, int(stats.ConnectionClosed)))
 	s.addStuckQueues(ctx, &j, req)
 	j.cut()

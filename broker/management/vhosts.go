@@ -41,7 +41,10 @@ func (s *vhostAPI) routes() []api.Route {
 			Match: "DELETE /api/warren/vhosts/{vhost}/tracing", Tag: api.Administrator, VHost: api.VHostAccess,
 			Handler: s.switchTracing(false), Query: "node",
 		},
-		{Match: "GET /api/vhosts", Tag: api.Management, Cost: api.Total, Handler: s.listVHosts, Query: api.Listing + "disable_stats " + api.Sampling, Response: []vhostJSON{}},
+		{
+			Match: "GET /api/vhosts", Tag: api.Management,
+			Cost: api.Total, Handler: s.listVHosts, Query: api.Listing + "disable_stats " + api.Sampling, Response: []vhostJSON{},
+		},
 		{
 			Match: "GET /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
 			Handler: s.getVHost, Query: "columns " + api.Sampling, Response: vhostJSON{},

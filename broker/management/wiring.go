@@ -53,7 +53,7 @@ func (s *Server) wire() error {
 	}
 	s.importer = &transfer.Import{
 		Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords,
-		MaxBodyBytes: cfg.MaxBodyBytes, Logger: cfg.Logger,
+		MaxBodyBytes: cfg.MaxBodyBytes, Memory: s.gate.Memory, Logger: cfg.Logger,
 	}
 	s.queues = &queueAPI{
 		defs: defs, audit: s.audit, peers: peers, placeOf: cfg.Queues.Place, timeout: cfg.Timeout,

@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func newServer(t testing.TB) (*Server, *Config) {
@@ -389,4 +390,22 @@ func TestACanceledScrapeIsLoggedOnce(t *testing.T) {
 	if n := strings.Count(log.String(), "metrics scrape failed"); n != 1 {
 		t.Errorf("the failure was logged %d times", n)
 	}
+}
+
+func TestPerObjectScrapesWaitForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, cfg := newServer(t)
+		cfg.Memory = budget.New(64 << 20)
+		s, other := mustNew(t, cfg), cfg.Memory.Account(budget.Queries, "")
+		other.TryAcquire(128 << 20)
+		for path, want := range map[string]int{"/metrics": http.StatusOK, "/metrics/per-object": http.StatusServiceUnavailable} {
+			if code, _ := get(s, path, ""); code != want {
+				t.Errorf("%s without memory: status %d, want %d", path, code, want)
+			}
+		}
+		time.AfterFunc(time.Second, other.Close)
+		if code, _ := get(s, "/metrics/per-object", ""); code != http.StatusOK || cfg.Memory.Status().Uses[budget.Queries].Bytes != 0 {
+			t.Errorf("after a wait: status %d, and %+v", code, cfg.Memory.Status().Uses[budget.Queries])
+		}
+	})
 }

@@ -218,13 +218,23 @@ func (r *Recorder) totals(ctx context.Context, ranges *stats.Ranges, vhosts func
 	r.refresh(ctx)
 	r.with(ctx, func() {
 		t.Coverage, t.VHosts = r.coverage(ranges), vhosts()
-		churns := n.Churns()
-		t.Churn = r.churn.Figures(stats.ChurnSchema, churns[:], r.second, ranges)
+		t.Churn = r.churnFigures(ranges)
 	})
 	t.Connections = int(n.Churn(stats.ConnectionCreated) - n.Churn(stats.ConnectionClosed))
 	t.Channels = int(n.Churn(stats.ChannelCreated) - n.Churn(stats.ChannelClosed))
 	t.Consumers, t.Sizes = int(n.TotalConsumers()), n.TotalSizes()
 	return t
+}
+
+// Churn returns only Totals.Churn, which needs no poll of the queues.
+func (r *Recorder) Churn(ctx context.Context, ranges *stats.Ranges) (f stats.Figures) {
+	r.with(ctx, func() { f = r.churnFigures(ranges) })
+	return f
+}
+
+func (r *Recorder) churnFigures(ranges *stats.Ranges) stats.Figures {
+	churns := r.cfg.Stats.Churns()
+	return r.churn.Figures(stats.ChurnSchema, churns[:], r.second, ranges)
 }
 
 // Exchange holds an exchange's statistics on this node.

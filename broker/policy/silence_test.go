@@ -31,3 +31,9 @@ func TestSilencedKindsAreValidated(t *testing.T) {
 		t.Errorf("the effective list is %v, want %v", got, both)
 	}
 }
+
+func TestLeaksCanBeSilencedFromLevel6(t *testing.T) {
+	if p := silencing([]any{"leak_suspected"}); Check(p, true) != nil || CheckLevel(p, level.Sixth) != nil || CheckLevel(p, level.Fifth) == nil {
+		t.Error("the kind must be valid from level 6, and only then")
+	}
+}

@@ -3,11 +3,13 @@ package worker
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
 )
@@ -42,6 +44,8 @@ func (c *catalog) changed(changes []topology.Change) (relevant bool) {
 		case topology.Reset, topology.ParametersChanged, topology.VHostRemoved:
 			parameters = true
 		case topology.BindingAdded, topology.BindingRemoved:
+		case topology.QueueAdded, topology.QueueRemoved, topology.ExchangeAdded, topology.ExchangeRemoved:
+			relevant = relevant || (c.inUse.Load() && (len(changes) > maxExamined || c.mayBeFederated(&change)))
 		default:
 			relevant = relevant || c.inUse.Load()
 		}
@@ -56,6 +60,29 @@ func (c *catalog) changed(changes []topology.Change) (relevant bool) {
 		c.outdated.Store(true)
 	}
 	return relevant
+}
+
+// maxExamined is the most changes of one entry that are matched against the policies. A longer entry makes the catalog outdated.
+const maxExamined = 64
+
+// mayBeFederated reports whether a policy with a federation key matches an added or removed queue or exchange. Most declarations then do not
+// cause a new list. A standby can get the removal of both a queue and its policy in one entry, so there every change counts.
+func (c *catalog) mayBeFederated(change *topology.Change) (federated bool) {
+	c.definitions.View(func(t *topology.Topology) {
+		var matching []*policy.Policy
+		if q := change.Queue; q != nil {
+			matching = t.MatchingPolicies(q.VHost, false, policy.KindOf(q.Arguments), q.Name)
+		} else if x := change.Exchange; x != nil {
+			matching = t.MatchingPolicies(x.VHost, false, policy.Exchange, x.Name)
+		}
+		federated = t.Closed() != nil
+		for _, p := range matching {
+			for key := range p.Definition {
+				federated = federated || strings.HasPrefix(key, topology.UpstreamComponent)
+			}
+		}
+	})
+	return federated
 }
 
 // current returns the defined workers, by key and as a sorted list.

@@ -41,7 +41,7 @@ var mayImport = map[string][]string{
 	},
 	"broker/topicfilter": {},
 	"broker/workerstate": {"broker/level", "broker/topology"},
-	"broker/worker":      {"broker/events", "broker/level", "broker/metrics", "broker/topology", "broker/workerstate"},
+	"broker/worker":      {"broker/events", "broker/level", "broker/metrics", "broker/policy", "broker/topology", "broker/workerstate"},
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",
 	},

@@ -6,14 +6,16 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/optional/grants"
 )
 
 // indexedStore holds one permission of each kind. Listing them panics, as store does.
 type indexedStore struct {
 	*store
-	permission auth.Permission
-	topic      auth.TopicPermission
-	writes     int
+	grants.Finder // nil, so that the methods which list panic too
+	permission    auth.Permission
+	topic         auth.TopicPermission
+	writes        int
 }
 
 func (s *indexedStore) Permission(user, _ string) (auth.Permission, bool) {

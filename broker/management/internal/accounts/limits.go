@@ -33,7 +33,10 @@ func (s *Limits) Routes() []api.Route {
 			Handler: s.changeVHostLimit, Creates: true, Body: "value:integer!",
 		},
 		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.changeVHostLimit},
-		{Match: "GET /api/user-limits", Tag: api.Administrator, Cost: api.Total, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{}},
+		{
+			Match: "GET /api/user-limits", Tag: api.Administrator,
+			Cost: api.Total, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},
+		},
 		{
 			Match: "GET /api/user-limits/{user}", Tag: api.Owner, MustExist: true,
 			Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},

@@ -47,7 +47,7 @@ func (m Memory) Reserve(ctx context.Context, bytes int64) (*budget.Account, erro
 	}
 	if err := account.Acquire(ctx, bytes); err != nil {
 		account.Close()
-		refusal := Unavailable(errors.New("the node's memory budget for listings is used up; try again later, or send fewer requests at once"))
+		refusal := Unavailable(errors.New("the node's memory budget for listings and imports is used up; try again later, or send fewer requests at once"))
 		refusal.retry = true
 		return nil, refusal
 	}
@@ -65,11 +65,11 @@ func (m Memory) ChargeScan(ctx context.Context) *budget.Account {
 	return account
 }
 
-// reserve calls handle once there is memory for a read that visits all objects. The request's time limit then starts again. Backups are
-// exempt, because they would hold the memory for too long.
+// reserve calls handle once there is memory for a read that visits all objects. The request's time limit then starts again. Backups
+// have no time limit, and are exempt because they would hold the memory for too long.
 func (s *Gate) reserve(e *Endpoint, r *http.Request, handle func(*http.Request) error) error {
 	limited := r.Context().Value(restartKey{}) != nil || CallerOf(r.Context()).Watching
-	if e.Cost != Total || e.Method != get || !limited {
+	if e.Cost != Total || e.Unreserved || e.Method != get || !limited {
 		return handle(r)
 	}
 	account, err := s.Memory.Reserve(r.Context(), s.Memory.Budget.QueryBytes())

@@ -23,7 +23,9 @@ type Route struct {
 	MustExist bool       // respond with 404 unless the virtual host and the user in the path exist
 	Closed    string     // if not "", the route is restricted to the control socket, and this text gives the reason
 	Cost      Cost
-	Handler   Handler
+	// Unreserved exempts a read of Total cost from the Gate's reservation, because it needs little memory or charges the budget itself.
+	Unreserved bool
+	Handler    Handler
 
 	Query    string // names of the query parameters
 	Body     string // fields of the JSON body as name:type; required fields end in !

@@ -39,7 +39,7 @@ func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/warren/mqtt/retained/{vhost}", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Total, Handler: s.listRetained, Query: api.Listing + "topic_filter", Response: []retainedJSON{},
+			Cost: api.Total, Unreserved: true, Handler: s.listRetained, Query: api.Listing + "topic_filter", Response: []retainedJSON{},
 		},
 		{
 			Match: "GET /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess,

@@ -31,7 +31,11 @@ func (s *SuperStreams) Routes() []api.Route {
 			Match: "PUT /api/stream/super-streams/{vhost}/{name}", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: s.create, Body: "partitions:integer binding-keys:string arguments:object",
 		},
-		{Match: "DELETE /api/warren/super-streams/{vhost}/{name}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true, Handler: s.delete},
+		// Deleting a stream wakes every connection of the stream protocol.
+		{
+			Match: "DELETE /api/warren/super-streams/{vhost}/{name}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Cost: api.Total, Handler: s.delete,
+		},
 	}
 }
 

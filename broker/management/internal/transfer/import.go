@@ -30,6 +30,7 @@ type Import struct {
 	Access       accounts.Store
 	Passwords    auth.PasswordRule
 	MaxBodyBytes int64
+	Memory       api.Memory
 	Logger       *slog.Logger
 }
 
@@ -53,6 +54,9 @@ const (
 	importTime = 10 * time.Minute
 	// maxLocalImportBytes is the maximum size of a definitions file sent over the control socket.
 	maxLocalImportBytes = 256 << 20
+	// parsedCopies estimates the memory of a parsed file, as a multiple of its size. memoryTime limits the wait for that memory.
+	parsedCopies = 8
+	memoryTime   = 30 * time.Second
 	// MaxWarningBytes limits the Warning headers of a response. Proxies often allow 4 KiB for all headers.
 	MaxWarningBytes = 2 << 10
 )
@@ -82,6 +86,13 @@ func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api
 	if err != nil {
 		return api.BadRequest(err.Error()).WithCode(errcode.Of(err).Code)
 	}
+	waiting, cancel := context.WithTimeout(ctx, memoryTime)
+	defer cancel()
+	memory, err := s.Memory.Reserve(waiting, parsedCopies*int64(len(file)))
+	if err != nil {
+		return err
+	}
+	defer memory.Close()
 	report, err := s.As(ctx, api.CallerOf(ctx), definitions.Config{VHost: p["vhost"], PauseLinks: pauseLinks, ServerNamed: serverNamed}, file)
 	incomplete, isIncomplete := errors.AsType[*definitions.ImportError](err)
 	_, unreadable := errors.AsType[spec.InvalidError](err)

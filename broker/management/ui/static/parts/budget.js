@@ -25,6 +25,7 @@ const meanings = {
   queued: "Non-durable queues and indexes of stored messages",
   definitions: "Queues, exchanges, bindings and MQTT sessions",
   connections: "Connections, channels and consumers",
+  queries: "Listings, reports, imports and per-object metrics",
 };
 
 /** @type {{name: string, key?: string, number?: boolean, show?: (use: MemoryUse) => unknown}[]} */
