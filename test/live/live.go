@@ -29,7 +29,8 @@ type Node struct {
 	HTTP string // management API address
 }
 
-// Start starts a cluster with the settings in cfg and returns when all nodes are ready.
+// Start starts a cluster with the settings in cfg and returns when all nodes are ready. If cfg.DataDir is set, the only node uses that
+// directory, which the caller must remove.
 func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 	t.Helper()
 	for _, timeout := range []*time.Duration{&cfg.StopTimeout, &cfg.StallTimeout, &cfg.HandshakeTimeout, &cfg.TLSTimeout, &cfg.PublishTimeout} {
@@ -56,14 +57,18 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 			}
 		}
 		for _, n := range nodes { // remove the data directories only after the nodes have stopped
-			os.RemoveAll(n.Dir)
+			if n.Dir != cfg.DataDir {
+				os.RemoveAll(n.Dir)
+			}
 		}
 	})
 	ready := make(chan *node.Node, len(names))
 	for i, name := range names {
-		dir, err := os.MkdirTemp("", "live")
-		if err != nil {
-			t.Fatal(err)
+		dir := cfg.DataDir
+		if dir == "" || len(names) > 1 {
+			if dir, err = os.MkdirTemp("", "live"); err != nil {
+				t.Fatal(err)
+			}
 		}
 		n := Node{name, dir, free[len(names)+i], free[3*len(names)+i]}
 		cfg := cfg

@@ -28,6 +28,9 @@ func Dial(t testing.TB, address, name string) *Client {
 	return c
 }
 
+// Close closes the connection.
+func (c *Client) Close() { c.check(c.conn.Close()) }
+
 // Name returns the connection's name in listings.
 func (c *Client) Name() string {
 	return c.conn.LocalAddr().String() + " -> " + c.conn.RemoteAddr().String()

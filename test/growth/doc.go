@@ -1,0 +1,12 @@
+// Package growth checks that the cost of an operation does not grow faster than it declares.
+//
+// The test builds a site on one node, and again with ten times as many objects of every kind. It runs each route of the HTTP API, the
+// operations of each protocol, an import and a restart against both, and compares the bytes that they allocate. Allocations do not depend
+// on the machine's speed. They miss a scan that allocates nothing, and work that follows the response.
+//
+// An operation belongs to one of three classes. A route declares its class in api.Route.Cost, and the test reads it from the OpenAPI
+// document, so a new route is checked without a change here. It needs an entry in routes_test.go only if it has a body or special names.
+//
+//   - constant and result: the operation works on objects that are the same at both sizes, so it may not allocate more at the larger one.
+//   - total: the cost may grow in proportion to the site. One page of a list must cost much less per object than describing it.
+package growth

@@ -1,0 +1,121 @@
+//go:build system
+
+package growth
+
+import (
+	"maps"
+	"math"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/warrenmq/warren/internal/testtier"
+)
+
+// The number of objects of each kind in the small site, and the factor of the large one.
+var (
+	smallSize = testtier.Size(50, 500)
+	added     = uint64((factor - 1) * smallSize)
+)
+
+const factor = 10
+
+type class string
+
+const (
+	constant class = "constant"
+	result   class = "result"
+	total    class = "total"
+	page     class = "page" // one page of a route whose class is total
+)
+
+// limit returns the bytes that an operation may allocate at the large site.
+func (c class) limit(small uint64) uint64 {
+	const noise, pageBytes = 6 << 10, 1 << 10 // a unit of the site's size has up to five objects of a kind
+	switch c {
+	case total:
+		return small * factor * 3 / 2 // slices and maps grow in steps
+	case page:
+		return small + noise + pageBytes*added
+	}
+	return small + small/50 + noise
+}
+
+// operation is something to measure. prepare may be nil, and runs before each repetition.
+type operation struct {
+	name         string
+	class        class
+	prepare, run func()
+}
+
+func allocated(run func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	run()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+// measure returns the least that a repetition allocates, because the node's background work can only add to it. It stops early at enough.
+func (o *operation) measure(repetitions int, enough uint64) uint64 {
+	least := uint64(math.MaxUint64)
+	for i := 0; i < repetitions && least > enough; i++ {
+		if o.prepare != nil {
+			o.prepare()
+		}
+		least = min(least, allocated(o.run))
+	}
+	return least
+}
+
+// TestCostsGrowAsDeclared must not run in parallel with another test, because it counts the allocations of the whole process.
+func TestCostsGrowAsDeclared(t *testing.T) {
+	small := make(map[string]uint64)
+	visit(t, smallSize, func(_ *testing.T, o *operation, repeatable bool) {
+		repetitions := 1
+		if repeatable {
+			repetitions = 4
+		}
+		small[o.name] = o.measure(repetitions, 0)
+	})
+	if t.Failed() {
+		return
+	}
+	visit(t, factor*smallSize, func(t *testing.T, o *operation, repeatable bool) {
+		before, known := small[o.name]
+		if !known {
+			t.Fatalf("%s did not run at the small site", o.name)
+		}
+		delete(small, o.name)
+		repetitions, limit := 1, o.class.limit(before)
+		if repeatable {
+			repetitions = 15
+		}
+		bytes := o.measure(repetitions, limit)
+		t.Logf("%-8s %9d %9d  %s", o.class, before, bytes, o.name)
+		if bytes > limit {
+			t.Errorf("%s has the class %s, but allocates %d bytes at %d objects and %d at %d, or %d for each added object",
+				o.name, o.class, before, smallSize, bytes, factor*smallSize, (bytes-before)/added)
+		}
+	})
+	if len(small) > 0 && !t.Failed() {
+		t.Errorf("these operations did not run at the large site: %v", slices.Sorted(maps.Keys(small)))
+	}
+}
+
+// visit builds a site, and passes each operation to check, in the same order at every size.
+func visit(t *testing.T, size int, check func(t *testing.T, o *operation, repeatable bool)) {
+	dir := dataDirectory(t)
+	t.Run("running", func(t *testing.T) {
+		s := start(t, dir)
+		check(t, &operation{name: "import the site", class: total, run: func() { s.define(size) }}, false)
+		check(t, &operation{name: "connect the site's clients", class: total, run: func() { s.connect(size) }}, false)
+		s.addProbes()
+		for _, o := range slices.Concat(s.protocolOperations(), s.scrapes(), s.routeOperations()) {
+			check(t, &o, true)
+		}
+	})
+	t.Run("restart", func(t *testing.T) {
+		check(t, &operation{name: "restart", class: total, run: func() { start(t, dir) }}, false)
+	})
+}
