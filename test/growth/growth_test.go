@@ -7,6 +7,7 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/internal/testtier"
@@ -30,13 +31,15 @@ const (
 )
 
 // limit returns the bytes that an operation may allocate at the large site.
-func (c class) limit(small uint64) uint64 {
+func (o *operation) limit(small uint64) uint64 {
 	const noise, pageBytes = 6 << 10, 1 << 10 // a unit of the site's size has up to five objects of a kind
-	switch c {
-	case total:
+	switch {
+	case o.class == total:
 		return small * factor * 3 / 2 // slices and maps grow in steps
-	case page:
+	case o.class == page:
 		return small + noise + pageBytes*added
+	case !strings.HasPrefix(o.name, "GET "):
+		return small + small/5 + noise // a write to the metadata log costs more when the log's B-tree gains a level
 	}
 	return small + small/50 + noise
 }
@@ -87,7 +90,7 @@ func TestCostsGrowAsDeclared(t *testing.T) {
 			t.Fatalf("%s did not run at the small site", o.name)
 		}
 		delete(small, o.name)
-		repetitions, limit := 1, o.class.limit(before)
+		repetitions, limit := 1, o.limit(before)
 		if repeatable {
 			repetitions = 15
 		}

@@ -46,4 +46,6 @@ func (s search) TopicPermission(user, vhost, exchange string) (auth.TopicPermiss
 
 func (s search) PermissionsOf(_, _ string) []auth.Permission { return s.in.Permissions() }
 
-func (s search) TopicPermissionsOf(_, _ string) []auth.TopicPermission { return s.in.TopicPermissions() }
+func (s search) TopicPermissionsOf(_, _ string) []auth.TopicPermission {
+	return s.in.TopicPermissions()
+}
