@@ -1,15 +1,13 @@
 package nodequery
 
 import (
-	"bytes"
-	"encoding/gob"
-
+	"github.com/warrenmq/warren/broker/management/internal/gobcodec"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
 // Gob matches fields by name and skips unknown fields. It is therefore safe to add fields to Response and to the types in this file. Fields
-// that have shipped in a release must keep their names and types.
+// that have shipped in a release must keep their names and types. No field may have an interface type; see gobcodec.
 
 // wireRequest is the encoded form of a Request.
 type wireRequest struct {
@@ -58,7 +56,7 @@ type columnValues struct {
 }
 
 func encodeRequest(r *Request) []byte {
-	return encode(wireRequest{
+	return requestCodec.Append(nil, &wireRequest{
 		About: r.Kind, Name: r.Name, Ranges: r.Ranges, Queues: r.Queues, Heads: r.Heads, Alone: r.Publishers,
 		Order: wireSelection{Falling: true, Most: r.Limit, VHosts: r.VHosts}, Owners: r.Owners, After: r.After, Lines: r.Lines,
 		Tell: r.Command, Value: r.Value, Leaders: r.Leaders, Since: r.resume, Exchanges: r.Exchanges, Sum: r.Sum,
@@ -67,7 +65,7 @@ func encodeRequest(r *Request) []byte {
 
 func decodeRequest(raw []byte) (*Request, error) {
 	var w wireRequest
-	err := decode(raw, &w)
+	err := requestCodec.Decode(raw, &w)
 	return &Request{
 		Kind: w.About, Name: w.Name, Ranges: w.Ranges, Queues: w.Queues, Heads: w.Heads, Publishers: w.Alone,
 		Limit: w.Order.Most, VHosts: w.Order.VHosts, Owners: w.Owners, After: w.After, Lines: w.Lines,
@@ -75,12 +73,7 @@ func decodeRequest(raw []byte) (*Request, error) {
 	}, err
 }
 
-func encode(v any) []byte {
-	var b bytes.Buffer
-	if err := gob.NewEncoder(&b).Encode(v); err != nil {
-		panic("nodequery: " + err.Error()) // encoding fails only for a type that gob does not support
-	}
-	return b.Bytes()
-}
-
-func decode(raw []byte, v any) error { return gob.NewDecoder(bytes.NewReader(raw)).Decode(v) }
+var (
+	requestCodec  gobcodec.Codec[wireRequest]
+	responseCodec gobcodec.Codec[Response]
+)

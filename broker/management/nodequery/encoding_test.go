@@ -1,7 +1,9 @@
 package nodequery
 
 import (
+	"bytes"
 	"context"
+	"encoding/gob"
 	"log/slog"
 	"reflect"
 	"testing"
@@ -130,3 +132,14 @@ func TestSortColumnValuesCanBeReadFromAnOlderNode(t *testing.T) {
 		equal(t, got, Column{Values: want})
 	}
 }
+
+// encode and decode work as released nodes do.
+func encode(v any) []byte {
+	var b bytes.Buffer
+	if err := gob.NewEncoder(&b).Encode(v); err != nil {
+		panic(err)
+	}
+	return b.Bytes()
+}
+
+func decode(raw []byte, v any) error { return gob.NewDecoder(bytes.NewReader(raw)).Decode(v) }

@@ -42,7 +42,7 @@ const (
 	Tracing     Kind = "tracing"               // turns tracing of VHosts[0] on or off according to Value; Name optionally selects a node
 
 	Diagnosis       Kind = "diagnosis"        // facts for the doctor's report; the parameters are those of Stuck
-	QueuePublishers Kind = "queue publishers" // the publishers to Request.Queues; with a Limit, at least that many of the busiest of each
+	QueuePublishers Kind = "queue publishers" // the publishers to Request.Queues; with a Limit, that many of the busiest of each. Name optionally selects a user
 	QueueConsumers  Kind = "queue consumers"  // the consumers of Request.Queues, with the same Limit
 	StreamClients   Kind = "stream clients"   // stream protocol clients; Request.Name optionally selects a connection, and VHosts their vhosts
 	StreamLags      Kind = "stream lags"      // the named consumers of Request.Queues[0]
@@ -112,7 +112,7 @@ func (c Client) Query(ctx context.Context, req Request) (responses []Response) {
 			continue
 		}
 		var resp Response
-		if err := decode(raw, &resp); err != nil {
+		if err := responseCodec.Decode(raw, &resp); err != nil {
 			c.Logger.Warn("cannot decode management response from another node", "error", err)
 			continue
 		}

@@ -99,7 +99,7 @@ func (r Responder) Respond(ctx context.Context, request []byte) []byte {
 			return nil
 		}
 	}
-	return encode(resp)
+	return responseCodec.Append(nil, &resp)
 }
 
 func (r Responder) addColumn(ctx context.Context, req *Request, resp *Response) {
