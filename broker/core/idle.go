@@ -33,6 +33,9 @@ func (l Listing) Uses(now time.Time) iter.Seq[ConnectionUse] {
 }
 
 func (c *Client) use(now time.Time) ConnectionUse {
+	if c.flow.alarm.Load() != nil || c.flow.quota.full.Load() != nil || c.flow.reason(c.flow.cause()) != "" { // the node is not reading from the client
+		return ConnectionUse{Connection: &c.Info, Channels: int(c.channels.Load())}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	consumes := len(c.subscribers)+len(c.streamSubscriptions) > 0

@@ -178,10 +178,11 @@ func (p *Publisher) names() []string { return []string{p.ConnectionName, p.UserP
 // publishersTo returns the cluster's publishers to the queues, as far as the caller may see them. With a positive limit,
 // the nodes may return only that many of each queue's busiest publishers.
 func publishersTo(ctx context.Context, peers nodequery.Client, queues []queue.ID, limit int) []Publisher {
-	if !api.CallerOf(ctx).CanMonitor() {
-		limit = 0 // the busiest ones may belong to other users
+	request := nodequery.Request{Kind: nodequery.QueuePublishers, Queues: queues, Limit: limit}
+	if caller := api.CallerOf(ctx); !caller.CanMonitor() {
+		request.Name = caller.User()
 	}
-	list := nodequery.Collect[Publisher](ctx, peers, nodequery.Request{Kind: nodequery.QueuePublishers, Queues: queues, Limit: limit})
+	list := nodequery.Collect[Publisher](ctx, peers, request)
 	slices.SortFunc(list, func(a, b Publisher) int {
 		return cmp.Or(cmp.Compare(a.ConnectionName, b.ConnectionName), cmp.Compare(a.Channel, b.Channel))
 	})

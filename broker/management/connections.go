@@ -39,7 +39,7 @@ func (s *clientAPI) routes() []api.Route {
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/publishers", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Result, Handler: s.queuePublishers, Query: api.Listing, Response: []Publisher{},
+			Cost: api.Total, Handler: s.queuePublishers, Query: api.Listing, Response: []Publisher{},
 		},
 		{
 			Match: "GET /api/connections", Tag: api.Management,
@@ -283,6 +283,7 @@ func (s *clientAPI) deleteConnectionsOf(w http.ResponseWriter, r *http.Request, 
 
 // closeAll closes the connections in a scope on all nodes and returns the number closed. It warns of those that remain.
 func (s *clientAPI) closeAll(ctx context.Context, scope clientlist.Scope, reason string) (n int) {
+	ctx = context.WithoutCancel(ctx) // the user or virtual host is already deleted, and each query has its own timeout
 	list := func() []clientlist.Key {
 		keys, err := queryOf(s, connectionKind, scope).Keys(ctx)
 		if err != nil {

@@ -3,7 +3,6 @@ package management
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 
@@ -44,7 +43,10 @@ func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *n
 	f := &doctor.Facts{
 		Cluster: doctor.Cluster{Health: *cluster}, Targets: s.targets.missing(s.defs, req.VHosts),
 		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
-		Holders: mergeHolders(r.facts), Declarers: s.census.declarers(ctx, s.defs, s.peers, req, len(cluster.Nodes)), Budgets: budgetsOf(r.nodes),
+		Holders: mergeHolders(r.facts), Declarers: s.census.declarers(ctx, s.defs, s.peers, req, len(cluster.Nodes)),
+	}
+	if req.Name == "" && req.Value == "" { // a narrower report would blame the few clients that it covers
+		f.Budgets = budgetsOf(r.nodes)
 	}
 	for _, n := range cluster.Nodes {
 		if !slices.ContainsFunc(r.facts, func(x nodeFacts) bool { return x.Node == n.Name }) {
@@ -130,16 +132,21 @@ func appendBusiest[T any](list []T, one T, limit int, client func(*T) doctor.Cli
 	return list[:limit]
 }
 
-// busiestPublishers applies appendBusiest to the publishers of each queue.
-func busiestPublishers(all []Publisher, limit int) []Publisher {
-	if limit <= 0 {
-		return all
+// localPublishers responds to nodequery.QueuePublishers. It takes one queue at a time, because many publishers may share many queues.
+func localPublishers(ctx context.Context, lister PublisherLister, req *nodequery.Request, second int64) (all []Publisher) {
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(req.Queues))) {
+		if ctx.Err() != nil {
+			break
+		}
+		var list []Publisher
+		for _, p := range lister.PublishersTo([]queue.ID{id}, second) {
+			if req.Name == "" || req.Name == p.User {
+				list = appendBusiest(list, p, req.Limit, (*Publisher).client)
+			}
+		}
+		all = append(all, list...)
 	}
-	byQueue := make(map[queue.ID][]Publisher)
-	for _, p := range all {
-		byQueue[p.Queue] = appendBusiest(byQueue[p.Queue], p, limit, (*Publisher).client)
-	}
-	return slices.Concat(slices.Collect(maps.Values(byQueue))...)
+	return all
 }
 
 func (p *Publisher) client() doctor.Client {

@@ -15,7 +15,7 @@
 //
 // # Locks
 //
-// targetScanner.mu is taken before meta's state lock, and that lock before queueIndex.mu.
+// targetScanner.mu and queueCensus.mu are taken before meta's state lock, and that lock before queueIndex.mu.
 package management
 
 import (
@@ -97,7 +97,8 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// ServeHTTP handles a request within Config.Timeout. Event streams, backups, restores and the standby link have no time limit.
+// ServeHTTP handles a request within Config.Timeout. Event streams, backups, restores and the standby link have no time limit. If a
+// list fails after its response has begun, ServeHTTP panics with http.ErrAbortHandler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == sse.Path || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == transfer.RestoreMessagesPath ||
 		strings.HasPrefix(r.URL.Path, standby.LinkPath) {

@@ -54,7 +54,7 @@
 //   - bootstrapState.writing is taken before bootstrapState.mu and stallDetector.mu.
 //   - visibility.mu is taken before remote.mu.
 //   - Callers may hold these locks when they read the state, which takes fsm.mu: core.Consumer.checking, core.namedSubscription.mu,
-//     worker.catalog.mu, rejoin.Members.mu, management.targetScanner.mu, and the turn of retained.server.
+//     worker.catalog.mu, rejoin.Members.mu, management.targetScanner.mu, management.queueCensus.mu, and the turn of retained.server.
 //
 // View runs its callback under a read lock on fsm.mu. Never call View inside another View, even indirectly: a writer that arrives between
 // the two deadlocks the node.

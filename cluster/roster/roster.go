@@ -18,9 +18,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/unresponsive"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -241,6 +244,9 @@ func queryNodes[T any](ctx context.Context, r *Roster, nodes []string, question 
 	answers := make([]*T, len(nodes))
 	var asking sync.WaitGroup
 	for i, id := range nodes {
+		if unresponsive.Has(ctx, id) {
+			continue
+		}
 		asking.Go(func() {
 			conn, err := r.cfg.Conns.Conn(id)
 			if err == nil {
@@ -248,6 +254,9 @@ func queryNodes[T any](ctx context.Context, r *Roster, nodes []string, question 
 			}
 			if err != nil {
 				answers[i] = nil
+				if ctx.Err() != nil || status.Code(err) == codes.DeadlineExceeded {
+					unresponsive.Add(ctx, id)
+				}
 				r.cfg.Logger.Debug("node did not respond to a cluster-wide query", "node", id, "error", err)
 			}
 		})

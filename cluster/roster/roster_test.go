@@ -10,12 +10,14 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/internal/unresponsive"
 )
 
 // node is a Roster with a server and fake dependencies.
@@ -30,6 +32,7 @@ type node struct {
 	clients []string // connection names
 	closed  []string
 	drained bool
+	slow    bool         // Answer waits until its caller gives up
 	asked   atomic.Int32 // number of requests for a connection to another node
 }
 
@@ -96,7 +99,11 @@ func (l local) Close(name, reason string) bool {
 	return true
 }
 func (l local) Channels(string) int { return 3 }
-func (l local) Answer(_ context.Context, question []byte) []byte {
+func (l local) Answer(ctx context.Context, question []byte) []byte {
+	if l.slow {
+		<-ctx.Done()
+		time.Sleep(time.Millisecond)
+	}
 	return append(question, " to "+l.id...)
 }
 
@@ -184,6 +191,23 @@ func TestUnresponsiveNodeIsOmittedFromResults(t *testing.T) {
 		if got := fmt.Sprintf("%s", c["a"].AskAll(t.Context(), []byte("hello"))); got != "[hello to a hello to b]" {
 			t.Error(got)
 		}
+	})
+}
+
+func TestARequestWaitsForAnUnresponsiveNodeOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		ctx, start := unresponsive.Track(t.Context()), time.Now()
+		c["c"].slow = true
+		for range 3 {
+			if responses := c["a"].AskAll(ctx, []byte("?")); len(responses) != 2 {
+				t.Errorf("got %d responses, want 2", len(responses))
+			}
+		}
+		if waited := time.Since(start); waited != queryTimeout {
+			t.Errorf("three queries waited %v, want %v", waited, queryTimeout)
+		}
+		time.Sleep(time.Second) // for Answer to return
 	})
 }
 

@@ -180,7 +180,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			shared := []string{
-				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
+				"internal/wait", "internal/backoff", "internal/unresponsive", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
 				"internal/errcode", "internal/setting", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
 				"internal/optional", "internal/consume", "internal/queuelog",
 				"broker/internal/admission", "broker/internal/refusal",

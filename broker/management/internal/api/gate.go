@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/unresponsive"
 )
 
 // Gate routes requests. Before running a handler, it authenticates the caller and enforces the Route's requirements.
@@ -158,6 +159,9 @@ func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Par
 			return err
 		}
 		defer leave()
+	}
+	if e.Method == get && e.Cost != Constant && strings.Contains(e.Query, "columns") { // a list or an object, which is read in several steps
+		r = r.WithContext(unresponsive.Track(r.Context()))
 	}
 	return s.reserve(e, r, func(r *http.Request) error { return e.Handler(w, withWarnings(w, withTypoCheck(&e.Route, w, r)), p) })
 }

@@ -29,6 +29,9 @@ const freeBytes = 128 << 10
 // reservedKey is the context key that marks a request for which the Gate has reserved memory.
 type reservedKey struct{}
 
+// Reserved reports whether the Gate has reserved memory for the request, which includes that of one batch.
+func Reserved(ctx context.Context) bool { return ctx.Value(reservedKey{}) != nil }
+
 // Reserve waits until the budget has room for bytes, and fails with 503 if ctx ends first. The caller must close the account. A request may
 // wait only once, because two requests that hold memory could wait for each other. If the Gate has reserved memory for the request, Reserve
 // therefore charges the bytes at once.
@@ -41,7 +44,7 @@ func (m Memory) Reserve(ctx context.Context, bytes int64) (*budget.Account, erro
 		pool = "control socket"
 	}
 	account := m.Budget.Account(budget.Queries, pool)
-	if ctx.Value(reservedKey{}) != nil {
+	if Reserved(ctx) {
 		account.Charge(bytes)
 		return account, nil
 	}
@@ -57,7 +60,7 @@ func (m Memory) Reserve(ctx context.Context, bytes int64) (*budget.Account, erro
 // ChargeScan counts the memory of this node's part in a query that visits all objects. It does not wait, because the node that sent the
 // query holds memory meanwhile. The caller must close the account.
 func (m Memory) ChargeScan(ctx context.Context) *budget.Account {
-	if ctx.Value(reservedKey{}) != nil { // the query is part of a request to this node
+	if Reserved(ctx) { // the query is part of a request to this node
 		return nil
 	}
 	account := m.Budget.Account(budget.Queries, "")

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
 )
@@ -155,7 +156,7 @@ func (x Rows[R, T]) ReplyPage(w http.ResponseWriter, r *http.Request, p PageJSON
 // stream writes the items between start and end. If it fails after the response has begun, it aborts the connection, so that the client
 // cannot mistake a part of the list for all of it.
 func (x Rows[R, T]) stream(w http.ResponseWriter, r *http.Request, start string, end func(items int) string) error {
-	out := itemWriter{w: w, pending: bytes.NewBufferString(start)}
+	out := itemWriter{w: w, local: CallerOf(r.Context()).Operator, pending: bytes.NewBufferString(start)}
 	if columns := r.URL.Query().Get("columns"); columns != "" {
 		out.columns = strings.Split(columns, ",")
 	}
@@ -184,9 +185,13 @@ func (x Rows[R, T]) stream(w http.ResponseWriter, r *http.Request, start string,
 
 var errNotJSON = NewError(http.StatusInternalServerError, "internal_server_error", "cannot encode the response as JSON")
 
+// stallTime disconnects a client that stops reading a list, because its request holds memory that others wait for.
+const stallTime = 10 * time.Second
+
 // itemWriter writes the elements of a JSON array.
 type itemWriter struct {
 	w       http.ResponseWriter
+	local   bool     // the response goes to the control socket
 	columns []string // nil for all
 	pending *bytes.Buffer
 	items   int
@@ -209,9 +214,10 @@ func (o *itemWriter) add(item any) {
 		return
 	}
 	o.pending.Truncate(o.pending.Len() - 1) // Encode appends a newline
-	if o.pending.Len() >= flushBytes {
-		o.flush()
+	if o.pending.Len() < flushBytes {
+		return
 	}
+	o.flush()
 }
 
 func (o *itemWriter) flush() {
@@ -219,6 +225,9 @@ func (o *itemWriter) flush() {
 		o.begun = true
 		o.w.Header().Set("Content-Type", "application/json")
 		o.w.WriteHeader(http.StatusOK)
+	}
+	if !o.local {
+		_ = http.NewResponseController(o.w).SetWriteDeadline(time.Now().Add(stallTime)) // fails only if there is no connection
 	}
 	_, o.err = o.pending.WriteTo(o.w)
 	o.disconnected = o.err != nil

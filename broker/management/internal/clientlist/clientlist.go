@@ -8,13 +8,12 @@
 package clientlist
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/gob"
 	"iter"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/gobcodec"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -61,8 +60,8 @@ func (s *Scope) Admits(c Client) bool {
 	return (s.VHost == "" || s.VHost == c.VHost) && (s.Protocol == "" || s.Protocol == c.Protocol) && (len(s.Users) == 0 || slices.Contains(s.Users, c.User))
 }
 
-// Narrow reports whether a node can find the objects without visiting all its clients.
-func (s *Scope) Narrow() bool { return len(s.Connections) > 0 || s.QueueID != 0 }
+// narrow reports whether the scope usually selects a small part of a node's objects.
+func (s *Scope) narrow() bool { return len(s.Connections) > 0 || s.QueueID != 0 || len(s.Users) > 0 }
 
 func (s *Scope) selects(k *Key, c Client) bool {
 	_, named := slices.BinarySearch(s.Connections, k.Connection)
@@ -133,12 +132,11 @@ func (s *selection) compare(a, b *entry) int {
 	return a.Key.compare(&b.Key)
 }
 
-func encode(prefix []byte, v any) []byte {
-	b := bytes.NewBuffer(prefix)
-	if err := gob.NewEncoder(b).Encode(v); err != nil {
-		panic("clientlist: " + err.Error()) // encoding fails only for a type that gob does not support
-	}
-	return b.Bytes()
-}
+var (
+	selectionCodec gobcodec.Codec[selection]
+	partCodec      gobcodec.Codec[part]
+)
 
-func decode(raw []byte, v any) error { return gob.NewDecoder(bytes.NewReader(raw)).Decode(v) }
+func (s *selection) encode() string { return string(selectionCodec.Append(nil, s)) }
+
+func (p *part) encode() []byte { return partCodec.Append([]byte{partMark}, p) }

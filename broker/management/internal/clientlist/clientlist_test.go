@@ -177,8 +177,8 @@ func TestObjectsWithTheSameKeyAreAllListed(t *testing.T) {
 }
 
 func FuzzSelection(f *testing.F) {
-	f.Add(encode(nil, &selection{Filter: "c", Sort: "unacked", Limit: 3}), false)
-	f.Add(encode(nil, &selection{Keys: []Key{{Connection: "c1-0", Channel: 1}}}), true)
+	f.Add(selectionCodec.Append(nil, &selection{Filter: "c", Sort: "unacked", Limit: 3}), false)
+	f.Add(selectionCodec.Append(nil, &selection{Keys: []Key{{Connection: "c1-0", Channel: 1}}}), true)
 	c := newCluster(rand.New(rand.NewPCG(1, 0)), byObject, 40)
 	f.Fuzz(func(t *testing.T, value []byte, second bool) {
 		request := &nodequery.Request{Kind: nodequery.Channels, Value: string(value)}

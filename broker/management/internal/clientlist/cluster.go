@@ -62,7 +62,7 @@ func (q Query[T]) Reply(w http.ResponseWriter, r *http.Request) error {
 		list.List = rows[first:min(first+page.PageSize, len(rows))]
 	}
 	bytes := int64(len(rows)) * rowBytes
-	if q.Scope.Narrow() { // otherwise the Gate has reserved the memory of a batch
+	if !api.Reserved(ctx) {
 		bytes += int64(min(len(list.List), api.BatchSize(params))) * api.ItemBytes(params)
 	}
 	account, err := q.Memory.Reserve(ctx, bytes)
@@ -121,7 +121,7 @@ func (q Query[T]) Count(ctx context.Context) (int, error) {
 
 // choose is the first step. It returns the sorted rows, and the sums of the nodes' counts.
 func (q Query[T]) choose(ctx context.Context, s *selection) (rows []row[T], counts part, err error) {
-	request := nodequery.Request{Kind: q.Query, Ranges: q.Ranges, Value: string(encode(nil, s))}
+	request := nodequery.Request{Kind: q.Query, Ranges: q.Ranges, Value: s.encode()}
 	if q.Query == nodequery.Consumers { // Name is the selection that older nodes understand
 		request.Name = q.Scope.VHost
 	} else if len(q.Scope.Connections) == 1 {
@@ -149,7 +149,7 @@ func (q Query[T]) choose(ctx context.Context, s *selection) (rows []row[T], coun
 func (q Query[T]) parse(ctx context.Context, s *selection, elements [][]byte) (p part, objects []T, err error) {
 	selected := len(elements) > 0 && len(elements[0]) > 0 && elements[0][0] == partMark
 	if selected {
-		if err := decode(elements[0][1:], &p); err != nil {
+		if err := partCodec.Decode(elements[0][1:], &p); err != nil {
 			return p, nil, err
 		}
 		if elements = elements[1:]; len(elements) > 0 && len(elements) != len(p.Entries) {
@@ -201,7 +201,7 @@ func (q Query[T]) describe(ctx context.Context, rows []row[T]) ([]*T, error) {
 	if len(s.Keys) == 0 {
 		return objects, nil
 	}
-	for _, response := range q.Peers.Query(ctx, nodequery.Request{Kind: Describe, Name: string(q.Query), Ranges: q.Ranges, Value: string(encode(nil, &s))}) {
+	for _, response := range q.Peers.Query(ctx, nodequery.Request{Kind: Describe, Name: string(q.Query), Ranges: q.Ranges, Value: s.encode()}) {
 		delete(awaited, response.Node)
 		p, described, err := q.parse(ctx, &s, response.JSON)
 		if err != nil {

@@ -18,12 +18,12 @@ const maxInline = 16
 // Respond returns this node's Response.JSON for either step of a listing.
 func (k *Kind[T]) Respond(ctx context.Context, req *nodequery.Request, source Source[T], memory api.Memory) ([][]byte, error) {
 	var s selection
-	if err := decode([]byte(req.Value), &s); err != nil {
+	if err := selectionCodec.Decode([]byte(req.Value), &s); err != nil {
 		return nil, fmt.Errorf("decode the selection: %w", err)
 	}
 	var p part
 	if req.Kind != Describe {
-		if !s.Scope.Narrow() {
+		if s.Limit == 0 && !s.Scope.narrow() { // the node may hold a key for each of its objects
 			defer memory.ChargeScan(ctx).Close()
 		}
 		var err error
@@ -31,14 +31,14 @@ func (k *Kind[T]) Respond(ctx context.Context, req *nodequery.Request, source So
 			return nil, err
 		}
 		if len(p.Entries) > maxInline {
-			return [][]byte{encode([]byte{partMark}, &p)}, nil
+			return [][]byte{p.encode()}, nil
 		}
 	}
 	for _, key := range s.Keys {
 		p.Entries = append(p.Entries, entry{Key: key})
 	}
 	objects, err := describe(&p, s.Scope, source)
-	return append([][]byte{encode([]byte{partMark}, &p)}, objects...), err
+	return append([][]byte{p.encode()}, objects...), err
 }
 
 // choose filters and sorts the items in the scope. It holds at most twice the selection's limit of entries.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -158,7 +159,7 @@ func (s *API) poll(r *http.Request, c *api.Caller, at *watched) []byte {
 	request.Method, request.RequestURI, request.Body = http.MethodGet, cmp.Or(at.next, at.path), http.NoBody
 	request.URL, _ = url.ParseRequestURI(request.RequestURI) // validated by parseQuery
 	response := bufferedResponse{header: make(http.Header), status: http.StatusOK}
-	s.Gate.ServeHTTP(&response, request)
+	s.serve(&response, request)
 	next := ""
 	if link, more := strings.CutSuffix(response.header.Get("Link"), api.NextLinkSuffix); more {
 		next = request.URL.EscapedPath() + strings.TrimPrefix(link, "<")
@@ -184,6 +185,21 @@ func (s *API) poll(r *http.Request, c *api.Caller, at *watched) []byte {
 	}
 	at.lastSent = data
 	return data
+}
+
+// serve turns an aborted list into an error response, so that the event stream continues.
+func (s *API) serve(response *bufferedResponse, r *http.Request) {
+	defer func() {
+		switch cause := recover(); cause {
+		case nil:
+		case http.ErrAbortHandler:
+			response.body.Reset()
+			api.WriteError(response, api.Unavailable(errors.New("the list could not be completed")))
+		default:
+			panic(cause)
+		}
+	}()
+	s.Gate.ServeHTTP(response, r)
 }
 
 // bufferedResponse records a response without sending it.
