@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // ClientLister is an optional interface of Local. Without it, a node describes all its clients to list a few of them.
@@ -107,7 +108,9 @@ func itemsOf[I, T any](all iter.Seq[core.Listed[I]], key func(*core.Listed[I]) (
 	return func(yield func(clientlist.Item[T]) bool) {
 		var current core.Listed[I]
 		describeCurrent := func() T { return describe(new(current.Describe())) } // one closure serves all items
+		var pacer wait.Pacer
 		for current = range all {
+			pacer.Step()
 			if k, listed := key(&current); listed && !yield(clientlist.Item[T]{Key: k, Client: clientOf(current.Connection), Describe: describeCurrent}) {
 				return
 			}

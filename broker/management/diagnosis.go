@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // nodeReports holds the nodes' responses to the queries of one report.
@@ -132,21 +134,24 @@ func appendBusiest[T any](list []T, one T, limit int, client func(*T) doctor.Cli
 	return list[:limit]
 }
 
-// localPublishers responds to nodequery.QueuePublishers. It takes one queue at a time, because many publishers may share many queues.
-func localPublishers(ctx context.Context, lister PublisherLister, req *nodequery.Request, second int64) (all []Publisher) {
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(req.Queues))) {
-		if ctx.Err() != nil {
-			break
+// localPublishers responds to nodequery.QueuePublishers. It takes a few queues at a time, because many publishers may share many queues.
+func localPublishers(ctx context.Context, lister PublisherLister, count func(queue.ID) int, req *nodequery.Request, second int64) []Publisher {
+	const batchPublishers = 5000
+	ids, byQueue := slices.Compact(slices.Sorted(slices.Values(req.Queues))), make(map[queue.ID][]Publisher)
+	var pacer wait.Pacer
+	for len(ids) > 0 && ctx.Err() == nil {
+		n := 0
+		for publishers := 0; n < len(ids) && publishers < batchPublishers; n++ {
+			publishers += count(ids[n])
 		}
-		var list []Publisher
-		for _, p := range lister.PublishersTo([]queue.ID{id}, second) {
-			if req.Name == "" || req.Name == p.User {
-				list = appendBusiest(list, p, req.Limit, (*Publisher).client)
+		for _, p := range lister.PublishersTo(ids[:n], second) {
+			if pacer.Step(); req.Name == "" || req.Name == p.User {
+				byQueue[p.Queue] = appendBusiest(byQueue[p.Queue], p, req.Limit, (*Publisher).client)
 			}
 		}
-		all = append(all, list...)
+		ids = ids[n:]
 	}
-	return all
+	return slices.Concat(slices.Collect(maps.Values(byQueue))...)
 }
 
 func (p *Publisher) client() doctor.Client {

@@ -90,7 +90,7 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		if !ok {
 			return nil, false
 		}
-		list = api.Objects(s.cfg.Logger, localPublishers(ctx, lister, req, s.cfg.Observer.Second(ctx)))
+		list = api.Objects(s.cfg.Logger, localPublishers(ctx, lister, local.Publishers, req, s.cfg.Observer.Second(ctx)))
 	case find.ScanQueues, find.ReadRecord:
 		list = s.finder.Local(ctx, req)
 	case nodequery.Tracing:

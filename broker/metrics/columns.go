@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // column is a metric family with one series per object, such as a queue or channel. There can be hundreds of thousands of
@@ -39,8 +41,9 @@ func (c *columnWriter) Write(b []byte) (int, error) {
 		c.begun = true
 		open := strings.HasPrefix(c.Header().Get("Content-Type"), "application/openmetrics-text")
 		w := bufio.NewWriterSize(c.ResponseWriter, 64<<10)
+		var pacer wait.Pacer
 		for i := range c.columns {
-			c.columns[i].write(w, open)
+			c.columns[i].write(w, open, &pacer)
 		}
 		if err := w.Flush(); err != nil {
 			return 0, err
@@ -50,7 +53,7 @@ func (c *columnWriter) Write(b []byte) (int, error) {
 }
 
 // write writes the family in the Prometheus or OpenMetrics text format. Write errors are reported by w.Flush.
-func (c *column) write(w *bufio.Writer, open bool) {
+func (c *column) write(w *bufio.Writer, open bool, pacer *wait.Pacer) {
 	family, kind := c.name, "gauge"
 	if counted, counter := strings.CutSuffix(c.name, "_total"); counter {
 		kind = "counter"
@@ -61,6 +64,7 @@ func (c *column) write(w *bufio.Writer, open bool) {
 	fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s %s\n", family, c.help, family, kind)
 	var line []byte
 	for i := range c.count() {
+		pacer.Step()
 		line = append(append(line[:0], c.name...), '{')
 		labels, value := c.line(line, i)
 		line = append(appendValue(append(labels, "} "...), value, open), '\n')

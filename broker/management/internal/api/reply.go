@@ -17,9 +17,7 @@ import (
 
 func writeJSON(w http.ResponseWriter, code int, body any) {
 	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(body); err != nil {
+	if err := AppendJSON(&b, body); err != nil {
 		code = http.StatusInternalServerError
 		w.Header().Set(errcode.Header, string(errcode.Internal))
 		b.Reset()
@@ -27,7 +25,18 @@ func writeJSON(w http.ResponseWriter, code int, body any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(bytes.TrimSuffix(b.Bytes(), []byte("\n"))) // fails only if the client has disconnected
+	_, _ = w.Write(b.Bytes()) // fails only if the client has disconnected
+}
+
+// AppendJSON appends a value in the form that responses use.
+func AppendJSON(b *bytes.Buffer, v any) error {
+	e := json.NewEncoder(b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	b.Truncate(b.Len() - 1) // Encode appends a newline
+	return nil
 }
 
 // ReplyFound responds with body if found is true, and with 404 otherwise.

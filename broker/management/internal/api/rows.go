@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Rows is a list whose items are too large to hold all at once. It has a small row for each item, and describes the rows in batches while
@@ -195,6 +196,7 @@ type itemWriter struct {
 	columns []string // nil for all
 	pending *bytes.Buffer
 	items   int
+	pacer   wait.Pacer
 
 	err                 error
 	begun, disconnected bool
@@ -208,16 +210,15 @@ func (o *itemWriter) add(item any) {
 	if o.items++; o.items > 1 {
 		o.pending.WriteByte(',')
 	}
-	e := json.NewEncoder(o.pending)
-	e.SetEscapeHTML(false)
-	if o.err = e.Encode(item); o.err != nil {
+	o.pacer.Step()
+	if raw, encoded := item.(*json.RawMessage); encoded {
+		o.pending.Write(*raw)
+	} else if o.err = AppendJSON(o.pending, item); o.err != nil {
 		return
 	}
-	o.pending.Truncate(o.pending.Len() - 1) // Encode appends a newline
-	if o.pending.Len() < flushBytes {
-		return
+	if o.pending.Len() >= flushBytes {
+		o.flush()
 	}
-	o.flush()
 }
 
 func (o *itemWriter) flush() {

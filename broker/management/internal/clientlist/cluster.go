@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math"
 	"net/http"
 	"net/url"
@@ -12,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Query lists the objects of one kind on all nodes.
@@ -24,10 +26,10 @@ type Query[T any] struct {
 }
 
 // row is a selected object.
-type row[T any] struct {
+type row struct {
 	entry
 	node   string
-	object *T // nil unless the first step has described it
+	object json.RawMessage // nil unless the first step has described it
 }
 
 // rowBytes estimates the memory of a row, with its names.
@@ -52,28 +54,35 @@ func (q Query[T]) Reply(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	list := api.Rows[row[T], T]{List: rows, Describe: q.describe}
-	var page api.PageJSON
+	list, page := rows, api.PageJSON{}
 	if paged {
 		if page, err = api.PageOf(params, counts.Filtered, counts.Total); err != nil {
 			return err
 		}
 		first := min((page.Page-1)*page.PageSize, len(rows)) // a node leaves out an object that has closed before it was described
-		list.List = rows[first:min(first+page.PageSize, len(rows))]
+		list = rows[first:min(first+page.PageSize, len(rows))]
 	}
 	bytes := int64(len(rows)) * rowBytes
 	if !api.Reserved(ctx) {
-		bytes += int64(min(len(list.List), api.BatchSize(params))) * api.ItemBytes(params)
+		bytes += int64(min(len(list), api.BatchSize(params))) * api.ItemBytes(params)
 	}
 	account, err := q.Memory.Reserve(ctx, bytes)
 	if err != nil {
 		return err
 	}
 	defer account.Close()
-	if paged {
-		return list.ReplyPage(w, r, page)
+	if params.Get("columns") == "" { // the nodes' JSON is passed on as it is
+		return reply(w, r, api.Rows[row, json.RawMessage]{List: list, Describe: q.describe}, page)
 	}
-	return list.ReplyAll(w, r)
+	return reply(w, r, api.Rows[row, T]{List: list, Describe: q.decode}, page)
+}
+
+// reply responds with a page, or with the whole list if page is the zero value.
+func reply[T any](w http.ResponseWriter, r *http.Request, list api.Rows[row, T], page api.PageJSON) error {
+	if page.Page == 0 {
+		return list.ReplyAll(w, r)
+	}
+	return list.ReplyPage(w, r, page)
 }
 
 // With calls use with all objects, in the order of their keys. Their memory counts against the budget until use returns.
@@ -90,7 +99,7 @@ func (q Query[T]) With(ctx context.Context, use func([]T) error) error {
 	defer account.Close()
 	list := make([]T, 0, len(rows))
 	for batch := range slices.Chunk(rows, api.BatchSize(url.Values{})) {
-		objects, err := q.describe(ctx, batch)
+		objects, err := q.decode(ctx, batch)
 		if err != nil {
 			return err
 		}
@@ -120,7 +129,7 @@ func (q Query[T]) Count(ctx context.Context) (int, error) {
 }
 
 // choose is the first step. It returns the sorted rows, and the sums of the nodes' counts.
-func (q Query[T]) choose(ctx context.Context, s *selection) (rows []row[T], counts part, err error) {
+func (q Query[T]) choose(ctx context.Context, s *selection) (rows []row, counts part, err error) {
 	request := nodequery.Request{Kind: q.Query, Ranges: q.Ranges, Value: s.encode()}
 	if q.Query == nodequery.Consumers { // Name is the selection that older nodes understand
 		request.Name = q.Scope.VHost
@@ -135,18 +144,18 @@ func (q Query[T]) choose(ctx context.Context, s *selection) (rows []row[T], coun
 		counts.Total, counts.Filtered = counts.Total+p.Total, counts.Filtered+p.Filtered
 		rows = slices.Grow(rows, len(p.Entries))
 		for i, e := range p.Entries {
-			rows = append(rows, row[T]{entry: e, node: response.Node})
+			rows = append(rows, row{entry: e, node: response.Node})
 			if len(objects) > 0 {
-				rows[len(rows)-1].object = &objects[i]
+				rows[len(rows)-1].object = objects[i]
 			}
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b row[T]) int { return s.compare(&a.entry, &b.entry) })
+	slices.SortStableFunc(rows, func(a, b row) int { return s.compare(&a.entry, &b.entry) })
 	return rows, counts, nil
 }
 
 // parse decodes a node's response. It returns either no objects, or one for each entry.
-func (q Query[T]) parse(ctx context.Context, s *selection, elements [][]byte) (p part, objects []T, err error) {
+func (q Query[T]) parse(ctx context.Context, s *selection, elements [][]byte) (p part, objects [][]byte, err error) {
 	selected := len(elements) > 0 && len(elements[0]) > 0 && elements[0][0] == partMark
 	if selected {
 		if err := partCodec.Decode(elements[0][1:], &p); err != nil {
@@ -156,44 +165,58 @@ func (q Query[T]) parse(ctx context.Context, s *selection, elements [][]byte) (p
 			return p, nil, fmt.Errorf("it has %d objects for %d keys", len(elements), len(p.Entries))
 		}
 	}
-	objects = make([]T, len(elements))
+	if selected || len(elements) == 0 {
+		return p, elements, nil
+	}
+	return q.chooseAmong(ctx, s, elements)
+}
+
+// chooseAmong does the first step for an older node. It encodes the objects again, so that they have this release's fields.
+func (q Query[T]) chooseAmong(ctx context.Context, s *selection, elements [][]byte) (p part, objects [][]byte, err error) {
+	all := make([]T, len(elements))
 	for i, raw := range elements {
-		if err := json.Unmarshal(raw, &objects[i]); err != nil {
+		if err := json.Unmarshal(raw, &all[i]); err != nil {
 			return p, nil, err
 		}
 	}
-	if selected || len(objects) == 0 {
-		return p, objects, nil
-	}
-	return q.chooseAmong(ctx, s, objects)
-}
-
-// chooseAmong does the first step for an older node.
-func (q Query[T]) chooseAmong(ctx context.Context, s *selection, all []T) (p part, objects []T, err error) {
 	if p, err = q.Kind.choose(ctx, s, q.Items(all)); err != nil {
 		return p, nil, err
 	}
-	byKey := make(map[Key][]*T, len(all))
-	for i := range all {
-		key, _ := q.Identify(&all[i])
-		byKey[key] = append(byKey[key], &all[i])
+	objects, err = describe(&p, s.Scope, func(*Scope) iter.Seq[Item[T]] { return q.Items(all) })
+	return p, objects, err
+}
+
+// decode is like describe, but decodes the objects.
+func (q Query[T]) decode(ctx context.Context, rows []row) ([]*T, error) {
+	encoded, err := q.describe(ctx, rows)
+	if err != nil {
+		return nil, err
 	}
-	for _, e := range p.Entries {
-		objects, byKey[e.Key] = append(objects, *byKey[e.Key][0]), byKey[e.Key][1:]
+	objects := make([]*T, len(rows))
+	var pacer wait.Pacer
+	for i, raw := range encoded {
+		if pacer.Step(); raw == nil {
+			continue
+		}
+		if err := json.Unmarshal(*raw, &objects[i]); err != nil {
+			return nil, fmt.Errorf("read the list of node %s: %w", rows[i].node, err)
+		}
 	}
-	return p, objects, nil
+	return objects, nil
 }
 
 // describe is the second step. It fails if a node that has some of the objects does not respond.
-func (q Query[T]) describe(ctx context.Context, rows []row[T]) ([]*T, error) {
+func (q Query[T]) describe(ctx context.Context, rows []row) ([]*json.RawMessage, error) {
 	type location struct {
 		node string
 		key  Key
 	}
-	s, objects := selection{Scope: q.Scope}, make([]*T, len(rows))
+	s, objects := selection{Scope: q.Scope}, make([]*json.RawMessage, len(rows))
 	positions, awaited := make(map[location][]int), make(map[string]bool)
 	for i, r := range rows {
-		if objects[i] = r.object; r.object == nil {
+		if r.object != nil {
+			objects[i] = &rows[i].object
+		} else {
 			at := location{r.node, r.Key}
 			s.Keys, positions[at], awaited[r.node] = append(s.Keys, r.Key), append(positions[at], i), true
 		}
@@ -209,7 +232,7 @@ func (q Query[T]) describe(ctx context.Context, rows []row[T]) ([]*T, error) {
 		}
 		for i := range described {
 			if at := (location{response.Node, p.Entries[i].Key}); len(positions[at]) > 0 {
-				objects[positions[at][0]], positions[at] = &described[i], positions[at][1:]
+				objects[positions[at][0]], positions[at] = new(json.RawMessage(described[i])), positions[at][1:]
 			}
 		}
 	}

@@ -1,8 +1,8 @@
 package clientlist
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"reflect"
@@ -111,11 +111,11 @@ func describe[T any](p *part, scope Scope, source Source[T]) (objects [][]byte, 
 		if len(entries) == 0 || !scope.Admits(item.Client) {
 			continue
 		}
-		object, err := json.Marshal(new(item.Describe()))
-		if err != nil {
+		var object bytes.Buffer
+		if err := api.AppendJSON(&object, new(item.Describe())); err != nil {
 			return nil, fmt.Errorf("describe a client of connection %q: %w", item.Key.Connection, err)
 		}
-		wanted[item.Key], p.Entries, objects = entries[1:], append(p.Entries, entries[0]), append(objects, object)
+		wanted[item.Key], p.Entries, objects = entries[1:], append(p.Entries, entries[0]), append(objects, object.Bytes())
 	}
 	return objects, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Clients reports on the client connections of the broker core. It reports no clients until startup has created the core.
@@ -184,7 +185,9 @@ func (c *Clients) ChannelMetrics() (list []metrics.Channel) {
 		return nil
 	}
 	list = make([]metrics.Channel, 0, l.OpenChannels())
+	var pacer wait.Pacer
 	for listed := range l.Listing().Channels() {
+		pacer.Step()
 		i := listed.Describe()
 		list = append(list, metrics.Channel{
 			Name: i.Name(), VHost: i.Connection.VHost, Consumers: i.Consumers, Unacked: i.Unacked, Unconfirmed: i.Unconfirmed,
