@@ -289,7 +289,7 @@ func (e *Engine) get(at *attachment, r Get) {
 	s := at.holder(r.Sub, q, r.NoAck)
 	s.GetDeadline = q.used.Add(min(r.RateWait, MaxRateWait))
 	if q.awaitsSettlements() {
-		e.control.afterCommit(func() {
+		q.afterSettlements(func() {
 			if at.subs[s.id] == s && !q.Removed() {
 				q.dispatch.Get(&s.Consumer, r.NoAck)
 				q.Schedule()
@@ -324,10 +324,10 @@ func (q *queueRuntime) refusesGet() error {
 	return nil
 }
 
-// awaitsSettlements reports whether a get or a drain must wait for the next commit. A message group's next message becomes available only
+// awaitsSettlements reports whether a get or a drain must use afterSettlements. A message group's next message becomes available only
 // when the previous one's ack commits. Without the wait, a get sent right after that ack would miss the next message.
 func (q *queueRuntime) awaitsSettlements() bool {
-	return q.dispatch.Traits().StrictOrder && q.msgs.Leaving()
+	return q.dispatch.Traits().StrictOrder && (q.msgs.Leaving() || len(q.settling) > 0)
 }
 
 // addBrowser starts a browser, or resumes it.

@@ -46,7 +46,7 @@ func (at *attachment) requestDrain(r Drain) {
 		}
 	}
 	if s.q.awaitsSettlements() {
-		s.q.e.control.afterCommit(begin)
+		s.q.afterSettlements(begin)
 	} else {
 		begin()
 	}

@@ -340,3 +340,48 @@ func TestLongSettlementOfADeletedQueueIsReported(t *testing.T) {
 		}
 	})
 }
+
+// A key is free only when the last step of its settlement is committed. Until then, the queue must not look empty to a later request.
+func TestGetAndDrainWaitForALongSettlementOfAMessageGroup(t *testing.T) {
+	get, drain := leader.Get{Sub: 2, Queue: q1}, leader.Drain{Sub: 3}
+	ack, nack := settle(1, 1, leader.Ack, 1, longBacklog), settle(1, 1, leader.Requeue, 1, longBacklog)
+	for name, c := range map[string]struct {
+		requests []leader.Request
+		want     string
+	}{
+		"ack and get":       {[]leader.Request{ack, get}, "2:got true last left 0"},
+		"nack and drain":    {[]leader.Request{nack, subscription(3, consumer(1)), drain}, fmt.Sprintf("3:held* 3:drained 0, %d ready", longBacklog)},
+		"release, then get": {[]leader.Request{leader.Release{Sub: 1}, get}, fmt.Sprint("2:got true held* left ", longBacklog)},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			g, log := holding(t, queue.Settings{GroupKey: queue.GroupByRoutingKey})
+			log.hold(true)
+			g.do(c.requests...)
+			g.expect("before the first commit", "")
+			log.hold(false)
+			g.expect("after the last commit", c.want)
+		})
+	}
+}
+
+// Messages that an urgent one has overtaken are first deliveries, even if their index was discarded in between.
+func TestOvertakenMessagesAreNotFlaggedAfterMostOfThemExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, quorum)
+		g.fill(q1, 6000, withTTL("expiring", time.Minute))
+		g.fill(q1, 4000, plain("kept"))
+		g.send(withPriority("urgent", 9))
+		g.consume(1, 1)
+		g.expect("the urgent message", "1:urgent")
+		g.answer(1, leader.Ack, 10_001)
+		g.do(leader.Release{Sub: 1})
+		time.Sleep(time.Hour)
+		for range 2 {
+			g.publish("new")
+			synctest.Wait()
+		}
+		g.wantMessages(4002)
+		g.consume(2, 2)
+		g.expect("first deliveries", "2:kept 2:kept")
+	})
+}

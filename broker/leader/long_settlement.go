@@ -12,7 +12,8 @@ import (
 // that are being requeued. The edge keeps a Settle request until its last part is committed, and resends it to a new leader.
 type longSettlement struct {
 	s       *sub
-	request *Settle // the part that is left; nil to requeue all deliveries of s
+	request *Settle  // the part that is left; nil to requeue all deliveries of s
+	then    []func() // called when the last part is committed
 }
 
 // alwaysAtOnce is the size up to which a Settle request is applied at once. Its cost is then small compared with that of receiving it.
@@ -54,7 +55,7 @@ func (s *sub) settle(r Settle) {
 	}
 	left := r
 	left.Spans = slices.Clone(r.Spans)
-	s.q.settling = append(s.q.settling, longSettlement{s, &left})
+	s.q.settling = append(s.q.settling, longSettlement{s: s, request: &left})
 	s.at.settling = append(s.at.settling, r.Number)
 	s.q.Schedule()
 }
@@ -85,13 +86,26 @@ func (l longSettlement) advance(proceed func() bool) bool {
 	return true
 }
 
-// allowReport lets the engine report the request of l as committed, together with the next control batch.
-func (l longSettlement) allowReport() {
+// finish lets the commit of the next control batch report the request of l as committed, and call the functions that wait for l.
+func (l longSettlement) finish() {
+	for _, f := range l.then {
+		l.s.q.e.control.afterCommit(f)
+	}
 	if at := l.s.at; l.request != nil {
 		i := slices.Index(at.settling, l.request.Number)
 		at.settling = slices.Delete(at.settling, i, i+1)
 		l.s.q.e.control.report(at)
 	}
+}
+
+// afterSettlements calls f when all settlements that the queue has received so far are committed.
+func (q *queueRuntime) afterSettlements(f func()) {
+	if len(q.settling) == 0 {
+		q.e.control.afterCommit(f)
+		return
+	}
+	last := &q.settling[len(q.settling)-1]
+	last.then = append(last.then, f)
 }
 
 // continueSettling works on the queue's long settlements for as long as proceed returns true. It reports whether any are left.
@@ -101,7 +115,7 @@ func (q *queueRuntime) continueSettling(proceed func() bool) bool {
 		if !q.settling[0].advance(proceed) {
 			return true
 		}
-		q.settling[0].allowReport()
+		q.settling[0].finish()
 		q.settling = q.settling[1:]
 	}
 	q.settling = nil
@@ -111,7 +125,7 @@ func (q *queueRuntime) continueSettling(proceed func() bool) bool {
 // dropSettling forgets the long settlements of a deleted queue.
 func (q *queueRuntime) dropSettling() {
 	for _, l := range q.settling {
-		l.allowReport()
+		l.finish()
 	}
 	q.settling = nil
 }

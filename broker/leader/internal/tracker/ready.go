@@ -49,7 +49,14 @@ func (q *Queue) needsPriorities(sq *queue.Queue) bool {
 	if q.settings.MaxPriority == 0 || !q.settings.Quorum {
 		return q.settings.MaxPriority > 0
 	}
-	return sq.Ranked() || (q.hasPriorities && q.unacked.Len()+q.index.Len() > 0)
+	return sq.Ranked() || (q.hasPriorities && (q.unacked.Len()+q.index.Len() > 0 || q.overtakenBeyondCursor(sq)))
+}
+
+// overtakenBeyondCursor reports whether a message that a delivery has overtaken is missing from the index, as it is during a rebuild.
+// Without priorities, Deliver would take it for a requeued message and flag it. Messages up to Mark.seenBefore are flagged anyway.
+func (q *Queue) overtakenBeyondCursor(sq *queue.Queue) bool {
+	it, ok := sq.After(max(q.cursor, q.Mark.seenBefore))
+	return ok && it.Seq < q.Mark.delivered
 }
 
 // SpareEntries sets when an index of ready messages is rebuilt: once it has more than two entries per message plus SpareEntries.
