@@ -2,11 +2,10 @@ package dispatch
 
 // census counts a queue's consumers by their state.
 type census struct {
-	active     int
-	exclusive  int // active and exclusive
-	unfiltered int // active, and without a filter
-	receiving  int // active, and not a standby
-	acking     int // receiving, and not no-ack
+	active    int
+	exclusive int // active and exclusive
+	receiving int // active, and not a standby
+	acking    int // receiving, and not no-ack
 }
 
 // add counts c if n is 1, and stops counting it if n is -1. The state of c must be the same for both calls.
@@ -17,9 +16,6 @@ func (s *census) add(c *Consumer, n int) {
 	s.active += n
 	if c.Exclusive {
 		s.exclusive += n
-	}
-	if c.view == nil {
-		s.unfiltered += n
 	}
 	if !c.standby {
 		s.receiving += n

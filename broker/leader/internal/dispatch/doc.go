@@ -15,6 +15,10 @@
 //
 // A dispatcher that removes messages must check the lease by calling Queue.beginDelivery. It must not deliver beyond the mark
 // (see tracker.Mark). For every delivery, Consumer.HasCredit checks the credit and Consumer.charge deducts it.
-// No pass scans the consumers. A roster finds those with credit, and Consumer.Wake tells it when one has gained credit.
+//
+// A pass does not scan the consumers. A roster finds those with credit, and Consumer.Wake tells it when one has gained credit.
+// The exception is a queue whose consumers with credit have different filters, or only some of them have one. The pass then follows the
+// round robin until every filter has run out of messages, and visits each idle consumer with credit on the way.
+//
 // Nothing here is safe for concurrent use.
 package dispatch

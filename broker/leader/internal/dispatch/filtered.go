@@ -47,11 +47,11 @@ func (f filtered) serve() {
 }
 
 // deliver ends when no consumer with credit is left, or when every source of messages is finished. The sources are the views, and the
-// queue itself if it has unfiltered consumers.
+// queue itself for unfiltered consumers. A source counts only if one of its consumers may have credit.
 func (f filtered) deliver() {
 	q, r := f.q, &f.q.consumers
 	q.views.passes++
-	sources, parts := len(q.views.all)+min(q.census.unfiltered, 1), min(len(q.views.all), r.takers)
+	sources, parts := r.sources, min(len(q.views.all), r.takers)
 	start, queueFinished := r.turn(), false
 	for c := r.pick(); c != nil && sources > 0 && q.env.Loop.Err() == nil && q.limit.allowsDelivery(); {
 		finished := &queueFinished

@@ -31,6 +31,8 @@ type roster struct {
 	served       *Consumer // the round robin continues after this consumer; nil if it continues with the oldest
 	len          int
 	takers       int    // the number of consumers in the role taking
+	unfiltered   int    // the number of takers without a view
+	sources      int    // the number of distinct views among the takers, plus 1 if any taker is unfiltered
 	added        uint64 // the number of calls of add
 }
 
@@ -178,11 +180,22 @@ func (r *roster) set(c *Consumer, in role, member bool) {
 		c.own[in], change = unranked, -1
 	}
 	if in == taking {
-		r.takers += change
+		r.countTaker(c, change)
 	}
 	for ; c != nil && c.best[in] != c.subtreeRank(in); c = c.parent {
 		c.best[in] = c.subtreeRank(in)
 	}
+}
+
+// countTaker records that c has gained the role taking if change is 1, or lost it if change is -1.
+func (r *roster) countTaker(c *Consumer, change int) {
+	r.takers += change
+	ofSource := &r.unfiltered
+	if c.view != nil {
+		ofSource = &c.view.takers
+	}
+	r.sources += min(*ofSource+change, 1) - min(*ofSource, 1)
+	*ofSource += change
 }
 
 // oldestIn returns the oldest consumer with at least the given rank in the subtree of c, or nil.

@@ -15,6 +15,7 @@ type view struct {
 	filter     *filter.Filter
 	readsClock bool // the filter has used the time, so it may select a message that it has rejected before
 	consumers  int  // the active consumers that use the view
+	takers     int  // the consumers of the view that have the role taking
 	viewScan
 
 	// These fields describe the pass with the number "served".
