@@ -27,6 +27,7 @@ func (q *Queue) EnforceLimits() {
 	}
 	for !q.mustAwaitCommit() {
 		var drop []queue.Item
+		free := q.settings.MaxLengthBytes.Set && q.freeDrops > 0
 		q.env.Store.With(q.id, func(sq *queue.Queue) {
 			for len(drop) < atOnce && q.overflows(sq, uint64(len(drop))) {
 				if !q.mayRemove() {
@@ -34,15 +35,19 @@ func (q *Queue) EnforceLimits() {
 					return
 				}
 				it, result := q.peek(sq)
-				if result != Found || !q.step() {
+				if result != Found || (!free && !q.step()) {
 					return
 				}
 				q.take(it)
 				drop = append(drop, it)
 			}
 		})
+		steps := q.steps
 		for i := range drop {
 			q.discard(control.Dropped, drop[i])
+		}
+		if free { // only the shared allowance is charged for reading the size
+			q.steps, q.freeDrops = steps, q.freeDrops-len(drop)
 		}
 		if len(drop) < atOnce {
 			return

@@ -5,8 +5,9 @@ package tracker
 const (
 	// SharedSteps is the allowance that the queues share between two calls of Env.RefillSteps. It is also the most that one pass gets.
 	SharedSteps = 64 << 10
-	// When the shared allowance is used up, a pass still gets minSteps, and stepsPerArrival for each new message. A queue's ordinary
-	// traffic therefore does not wait for the backlogs of other queues.
+	// When the shared allowance is used up, a pass still gets minSteps, and stepsPerArrival for each new message. A queue's
+	// deliveries therefore do not wait for the backlogs of other queues. Reading a message's size costs more than that, so under a byte
+	// limit each new message also allows one drop; see allowance.freeDrops.
 	minSteps        = 16
 	stepsPerArrival = 4
 	// readSteps is charged for reading a message from the log, plus one step for every bytesPerStep of its body.
@@ -19,6 +20,7 @@ const (
 // allowance limits the work of one pass over a queue.
 type allowance struct {
 	steps        int    // the steps that this pass has left
+	freeDrops    int    // the drops under a byte limit that this pass may still make without using its steps
 	passNext     uint64 // Queue.next when this pass began
 	awaitsCommit bool   // a long removal has paused, so Committed must schedule a pass
 }
@@ -33,6 +35,7 @@ func (e *Env) HasSteps() bool { return e.steps > 0 }
 func (q *Queue) BeginPass() {
 	arrivals := int(min(q.next-q.passNext, SharedSteps))
 	q.steps, q.passNext = min(max(q.env.steps, minSteps+stepsPerArrival*arrivals), SharedSteps), q.next
+	q.freeDrops = arrivals
 }
 
 func (q *Queue) spend(steps int) {
