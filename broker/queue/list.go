@@ -14,8 +14,8 @@ type list struct {
 	kinds    kinds
 	owned    ownedBytes
 
-	opened      *opened // the older chunks of plain runs that are currently unpacked; nil until the first is unpacked
-	groupOpened *opened // the same for chunks with per-message data; shared by all lists of a State
+	opened      *opened    // the older chunks of plain runs that are currently unpacked; nil until the first is unpacked
+	groupOpened sharedRing // the same for chunks with per-message data
 
 	read  position // position of the last read
 	write position // position of the last settlement
@@ -190,6 +190,7 @@ func (l *list) removeChunks(from, to int) {
 }
 
 // runsIn calls visit for each run that overlaps r, passing the bounds of the overlap. The callback must not add or remove runs.
+// It must not unpack a chunk of any list either, because that may pack the chunk that it is visiting.
 func (l *list) runsIn(r Range, visit func(c *chunk, i int, first, last uint64)) {
 	if r.First > r.Last || !l.seek(r.First, &l.write) {
 		return

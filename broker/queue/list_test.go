@@ -8,9 +8,11 @@ import (
 
 // useSmallChunks shrinks chunks for the duration of the test, so that short queues are packed too.
 func useSmallChunks(t testing.TB, runs, unpacked int) {
-	before := [...]int{chunkRuns, newChunks, tailRuns, groupOpenChunks}
-	t.Cleanup(func() { chunkRuns, newChunks, tailRuns, groupOpenChunks = before[0], before[1], before[2], before[3] })
-	chunkRuns, newChunks, tailRuns, groupOpenChunks = runs, unpacked, 1, 2
+	before := [...]int{chunkRuns, newChunks, tailRuns, groupOpenChunks, maxGroupOpenChunks}
+	t.Cleanup(func() {
+		chunkRuns, newChunks, tailRuns, groupOpenChunks, maxGroupOpenChunks = before[0], before[1], before[2], before[3], before[4]
+	})
+	chunkRuns, newChunks, tailRuns, groupOpenChunks, maxGroupOpenChunks = runs, unpacked, 1, 2, 3
 }
 
 // Messages published one at a time, with distinct timestamps, take only a few bytes each.

@@ -1,20 +1,24 @@
 package queue
 
+import "slices"
+
 // If messages are published one at a time, a backlog has one run per message. A run takes 40 bytes, or about 260 with per-message data
 // (type extra) of its own. To save memory, idle chunks are packed, which takes 12 to 35 bytes per run. Packing is transparent, because
 // list.at unpacks a chunk before returning it. Replicas may pack different chunks.
 //
 //   - Plain runs are cheap enough that each list leaves its newChunks newest chunks unpacked, and the openChunks that it used last.
 //   - Runs with per-message data are packed as soon as a few have arrived. The lists of a State share one allowance of groupOpenChunks
-//     unpacked chunks of them, so that many short backlogs cost no more per message than one long backlog.
+//     unpacked chunks of them, so that many short backlogs cost no more per message than one long backlog. The allowance grows up to
+//     maxGroupOpenChunks if more backlogs than that are consumed at the same time, and does not shrink.
 //   - Long runs with per-message data are never packed. They cost little per message, and unpacking them would be slow.
 
 // These are variables so that tests can lower them.
 var (
-	chunkRuns       = 64 // maximum runs per chunk
-	newChunks       = 16 // number of newest chunks left unpacked, so short queues of plain runs are never packed
-	tailRuns        = 8  // number of runs with per-message data that are packed together
-	groupOpenChunks = 16
+	chunkRuns          = 64 // maximum runs per chunk
+	newChunks          = 16 // number of newest chunks left unpacked, so short queues of plain runs are never packed
+	tailRuns           = 8  // number of runs with per-message data that are packed together
+	groupOpenChunks    = 16
+	maxGroupOpenChunks = 256 // about 4 MiB
 )
 
 const (
@@ -30,6 +34,7 @@ const (
 type opened struct {
 	chunks []*chunk
 	turn   int
+	added  uint64 // the number of calls of add
 }
 
 func newOpened(size int) *opened { return &opened{chunks: make([]*chunk, size)} }
@@ -40,7 +45,40 @@ func (o *opened) add(c *chunk) {
 		before.pack()
 	}
 	o.chunks[o.turn] = c
+	o.added++
 	o.turn = (o.turn + 1) % len(o.chunks)
+}
+
+// grow makes room for one more chunk, so that the next call of add packs none.
+func (o *opened) grow() { o.chunks = slices.Insert(o.chunks, o.turn, nil) }
+
+// sharedRing is one list's access to the ring that all lists of a State share.
+type sharedRing struct {
+	ring   *opened
+	recent [2]opening // two, because deliveries and settlements often use different chunks
+}
+
+// opening records that a list added a chunk to the ring.
+type opening struct {
+	last   uint64 // the chunk's last sequence number
+	number uint64 // opened.added before the chunk was added
+}
+
+// growIfEvicted must be called before the list adds p to the ring. It enlarges the ring if p is one of the list's recent chunks, and was
+// evicted while still in use. A chunk that list.joinSparse has packed early does not count, because a larger ring would not keep it.
+func (s *sharedRing) growIfEvicted(p *packed) {
+	o, now := s.ring, opening{p.tail.last(), s.ring.added}
+	for i, before := range s.recent {
+		if before.last != now.last {
+			continue
+		}
+		if size := len(o.chunks); size < maxGroupOpenChunks && now.number-before.number > uint64(size) {
+			o.grow()
+		}
+		s.recent[i] = now
+		return
+	}
+	s.recent = [2]opening{now, s.recent[0]}
 }
 
 // at returns chunk i, unpacking it if needed. Only a few older chunks stay unpacked, so a later call may pack this chunk again. Callers
@@ -54,8 +92,10 @@ func (l *list) at(i int) *chunk {
 
 func (l *list) open(i int) *chunk {
 	c := l.chunks[i]
-	p, ring := c.packed, l.groupOpened
-	if !p.extras {
+	p, ring := c.packed, l.groupOpened.ring
+	if p.extras {
+		l.groupOpened.growIfEvicted(p)
+	} else {
 		if l.opened == nil {
 			l.opened = newOpened(openChunks)
 		}

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -173,5 +174,70 @@ func TestTheLastChunkIsNotPacked(t *testing.T) {
 	}
 	if q.chunks[len(q.chunks)-1].packed != nil {
 		t.Error("the last chunk is packed")
+	}
+}
+
+// consumeInTurn returns a function that reads one message from each queue. It settles the message that it read lag calls earlier.
+func consumeInTurn(s *State, queues int, lag uint64) func() {
+	read, rs := uint64(0), make([]Range, 1)
+	return func() {
+		for id := ID(1); id <= ID(queues); id++ {
+			s.Queue(id).After(read)
+			if read >= lag {
+				rs[0] = Range{First: read + 1 - lag, Last: read + 1 - lag}
+				s.Apply(Entry{Commands: []Command{Settle{Queue: id, Kind: Ack, Ranges: rs, Bytes: UnknownBytes}}})
+			}
+		}
+		read++
+	}
+}
+
+var byteLimited = backlogKind{settings: Settings{MaxLengthBytes: Limit{Set: true, N: 1 << 40}}}
+
+// Unpacking a chunk allocates, so the allocations show whether the queues evict each other's chunks.
+func TestBacklogsThatAreConsumedInTurnStayUnpacked(t *testing.T) {
+	for _, lag := range []uint64{0, 100} {
+		allocations := func(queues int) float64 {
+			round := consumeInTurn(byteLimited.fill(t, queues, 400), queues, lag)
+			for range 150 {
+				round()
+			}
+			return testing.AllocsPerRun(200, round) / float64(queues)
+		}
+		if few, many := allocations(4), allocations(100); many > few+1 {
+			t.Errorf("with %d unsettled, a message takes %.1f allocations among 100 queues, and %.1f among 4", lag, many, few)
+		}
+	}
+}
+
+func TestUnpackedChunksOfAGroupAreLimited(t *testing.T) {
+	useSmallChunks(t, 4, 0)
+	const queues = 20
+	s := byteLimited.fill(t, queues, 40)
+	round := consumeInTurn(s, queues, 0)
+	for range 20 {
+		round()
+	}
+	if size := len(s.opened.chunks); size != maxGroupOpenChunks {
+		t.Errorf("the ring holds %d chunks, want %d", size, maxGroupOpenChunks)
+	}
+}
+
+// BenchmarkBacklogsInTurn reads and settles one message at a time from queues with a byte limit.
+func BenchmarkBacklogsInTurn(b *testing.B) {
+	const depth = 1000
+	for _, queues := range []int{10, 100, 1000} {
+		b.Run(fmt.Sprint(queues, " queues"), func(b *testing.B) {
+			var round func()
+			for i := 0; b.Loop(); i++ {
+				if i%depth == 0 {
+					b.StopTimer()
+					round = consumeInTurn(byteLimited.fill(b, queues, depth), queues, 0)
+					b.StartTimer()
+				}
+				round()
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*queues), "ns/message")
+		})
 	}
 }

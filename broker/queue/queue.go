@@ -50,7 +50,7 @@ type Queue struct {
 
 // newQueue returns an empty queue for the state, without adding it.
 func (s *State) newQueue(id ID) *Queue {
-	return &Queue{id: id, settings: &noSettings, next: 1, list: list{groupOpened: s.opened}, dead: list{groupOpened: s.opened}}
+	return &Queue{id: id, settings: &noSettings, next: 1, list: list{groupOpened: sharedRing{ring: s.opened}}, dead: list{groupOpened: sharedRing{ring: s.opened}}}
 }
 
 // ID returns the queue's ID.

@@ -419,7 +419,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 		err = q.restoreModifications(r)
 	}
 	if err == nil && scheduledOwners {
-		err = q.schedule.restoreOwners(r, q.groupOpened)
+		err = q.schedule.restoreOwners(r, q.groupOpened.ring)
 	}
 	if err != nil {
 		return err

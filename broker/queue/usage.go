@@ -166,7 +166,7 @@ func (q *Queue) recordScheduledOwner(m moment, ordinal, size uint32, owner uint6
 	}
 	s := q.schedule
 	if s.owners == nil {
-		s.owners = &list{groupOpened: q.groupOpened}
+		s.owners = &list{groupOpened: sharedRing{ring: q.groupOpened.ring}}
 	}
 	r := run{index: m.index, at: m.at, first: s.last, ordinal: ordinal, count: 1, live: 1, bytes: size}
 	s.owners.extend(r, (*extra)(nil).withOwner(owner, r.first))
@@ -185,7 +185,7 @@ func (s *schedule) forgetOwners(r Range) {
 func (s *schedule) hasOwners() bool { return s != nil && s.owners != nil }
 
 func (s *schedule) restoreOwners(r *reader, groupOpened *opened) error {
-	s.owners = &list{groupOpened: groupOpened}
+	s.owners = &list{groupOpened: sharedRing{ring: groupOpened}}
 	if _, err := s.owners.restore(r, false); err != nil {
 		return err
 	}
