@@ -33,7 +33,8 @@ func (l Listing) Uses(now time.Time) iter.Seq[ConnectionUse] {
 }
 
 func (c *Client) use(now time.Time) ConnectionUse {
-	if c.flow.alarm.Load() != nil || c.flow.quota.full.Load() != nil || c.flow.reason(c.flow.cause()) != "" { // the node is not reading from the client
+	blocked := c.flow.alarm.Load() != nil || c.flow.quota.full.Load() != nil || c.flow.reason(c.flow.cause()) != ""
+	if blocked || c.conn.Status().Closing { // the node does not read from such a client
 		return ConnectionUse{Connection: &c.Info, Channels: int(c.channels.Load())}
 	}
 	c.mu.Lock()

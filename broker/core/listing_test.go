@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -61,5 +62,21 @@ func TestAChannelIsIdleOnlyWithoutAConsumer(t *testing.T) {
 		expect(2, true)
 		f.consume(core.ConsumeOptions{})
 		expect(1, false)
+	})
+}
+
+type closingConn struct{ coretest.Conn }
+
+func (closingConn) Status() core.Status { return core.Status{Closing: true} }
+
+func TestAClosingConnectionIsNotIdle(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		closing, _ := coretest.Connect(t, f.broker, closingConn{})
+		time.Sleep(10 * time.Second)
+		l := f.broker.Listing()
+		l.Names = []string{closing.Info.Name}
+		if uses := slices.Collect(l.Uses(time.Now())); len(uses) != 1 || uses[0].Idle {
+			t.Errorf("got %+v", uses)
+		}
 	})
 }

@@ -100,17 +100,17 @@ func (f *Facts) leaks() (found []Finding) {
 	}
 	for _, h := range f.Holders {
 		if h.HoardedChannels >= leakedChannels {
-			leak("channel_leak", h.VHost, h.User, h.who()+" seems to leak channels", []Client{h.Largest},
-				"Make the application reuse or close its channels. To free them now, close the connection with warrenctl close_connection. "+
+			leak("channel_leak", h.VHost, h.User, fmt.Sprintf("%s seems to leak channels in virtual host %q", h.who(), h.VHost), []Client{h.Largest},
+				"Make the application reuse or close its channels. To free them now, pass the connection's name to warrenctl close_connection. "+
 					"The user limit max-channels prevents a repeat.",
 				fmt.Sprintf("It has %s on %s, and %d of them have no consumer and no recent message.",
 					count(h.Channels, "channel"), count(h.Connections, "connection"), h.HoardedChannels),
 				fmt.Sprintf("The connection below has %d idle channels.", h.LargestHoard))
 		}
 		if h.IdleConnections >= leakedConnections {
-			leak("connection_leak", h.VHost, h.User, h.who()+" seems to leak connections", []Client{h.Largest},
-				"Make the application reuse or close its connections. To free them now, restart it or run warrenctl close_all_user_connections. "+
-					"The user limit max-connections prevents a repeat.",
+			leak("connection_leak", h.VHost, h.User, fmt.Sprintf("%s seems to leak connections to virtual host %q", h.who(), h.VHost), []Client{h.Largest},
+				"Make the application reuse or close its connections. To free them now, restart it. "+
+					"warrenctl close_all_user_connections also frees them, but disconnects all of the user's other clients too. The user limit max-connections prevents a repeat.",
 				fmt.Sprintf("It has %s, and %d of them have no consumer and no recent message.", count(h.Connections, "connection"), h.IdleConnections))
 		}
 	}

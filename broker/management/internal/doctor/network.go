@@ -130,7 +130,7 @@ func (c *Cluster) has(kind string) bool {
 func (c *Cluster) uncheckedLinks() (texts []string) {
 	for _, n := range c.Health.Nodes {
 		if n.Report != nil && n.Report.Links == nil && len(n.Paths) > 0 && n.State != health.Unknown && n.Report.Waiting == "" {
-			texts = append(texts, "Node "+n.Name+" runs an older release, which reports neither network faults nor CPU throttling.")
+			texts = append(texts, "Node "+n.Name+" runs an older release, which reports neither network faults nor CPU throttling nor leaks of its clients.")
 		}
 	}
 	return texts
