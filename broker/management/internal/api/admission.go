@@ -31,7 +31,7 @@ func WithTimeLimit(ctx context.Context, limit time.Duration) (context.Context, c
 // withNewTimeLimit starts the time limit of a request again, for one step of a longer response.
 func withNewTimeLimit(ctx context.Context) (context.Context, context.CancelFunc) {
 	restart, limited := ctx.Value(restartKey{}).(restartFunc)
-	if !limited {
+	if !limited || requestEnded(ctx) != nil { // AfterFunc would end the new context only after a moment
 		return context.WithCancel(ctx)
 	}
 	unlimited, limit := restart()
