@@ -45,7 +45,7 @@ func ItemBytes(q url.Values) int64 {
 	for name := range strings.FieldsSeq(Sampling) {
 		if family, isAge := strings.CutSuffix(name, "_age"); isAge {
 			age, _ := strconv.ParseInt(q.Get(name), 10, 64)            // 0 if it is absent or invalid
-			step, _ := strconv.ParseInt(q.Get(family+"_incr"), 10, 64) // likewise
+			step, _ := strconv.ParseInt(q.Get(family+"_incr"), 10, 64) // 0 if it is absent or invalid
 			if age > 0 && step > 0 {
 				bytes += min(age/step, maxSamples) * sampleBytes
 			}

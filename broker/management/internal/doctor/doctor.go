@@ -37,7 +37,7 @@ type Facts struct {
 	Starved    []Client     // consumers that wait for memory
 
 	Holders   []*Holder  // largest first
-	Declarers []Declarer // likewise
+	Declarers []Declarer // most queues first
 	Budgets   []Budget
 
 	Refusals  []Refusal
