@@ -152,6 +152,8 @@ func (e *Engine) work() {
 		waiting := len(e.unfinished)
 		e.serveScheduled()
 		e.serveUnfinished(waiting)
+	} else {
+		e.settleDuringTakeover()
 	}
 	if !e.resigning {
 		e.releaser.ReleaseDue()

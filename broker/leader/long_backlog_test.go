@@ -309,7 +309,7 @@ func TestLongSettlementIsResentBetweenSteps(t *testing.T) {
 				g.at, g.out = g.attach("a")
 				g.do(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: all.Spans}, all, leader.Resumed{})
 				log.hold(false)
-				want(t, "the report", g.out.take(), "settled 1")
+				want(t, "the report", slices.DeleteFunc(g.out.take(), func(event string) bool { return event == "settled 0" }), "settled 1")
 				ready, requeues := uint64(1), uint32(0)
 				g.state(func(q *queue.Queue) {
 					for it, ok := q.After(0); ok; it, ok = q.After(it.Seq) {

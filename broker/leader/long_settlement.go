@@ -12,8 +12,9 @@ import (
 // that are being requeued. The edge keeps a Settle request until its last part is committed, and resends it to a new leader.
 type longSettlement struct {
 	s       *sub
-	request *Settle  // the part that is left; nil to requeue all deliveries of s
-	then    []func() // called when the last part is committed
+	request *Settle      // the part that is left; nil to settle all deliveries of s
+	fate    control.Fate // the outcome if request is nil
+	then    []func()     // called when the last part is committed
 }
 
 // alwaysAtOnce is the size up to which a Settle request is applied at once. Its cost is then small compared with that of receiving it.
@@ -21,19 +22,31 @@ const alwaysAtOnce = 1024
 
 // settlesAtOnce reports whether a settlement of n deliveries may be applied now.
 func (q *queueRuntime) settlesAtOnce(n int) bool {
-	if !q.e.serving || q.e.cfg.Frozen || q.Removed() { // the queue gets no passes
+	if q.e.cfg.Frozen || q.Removed() { // the queue gets no passes
 		return true
 	}
 	return len(q.settling) == 0 && q.msgs.Afford(n)
 }
 
+// settleLater adds l to the queue's long settlements.
+func (q *queueRuntime) settleLater(l longSettlement) {
+	if !q.e.serving && len(q.settling) == 0 {
+		q.e.resettling = append(q.e.resettling, q)
+	}
+	q.settling = append(q.settling, l)
+	q.Schedule()
+}
+
 // requeueAll requeues the deliveries of s without counting that toward a delivery limit.
-func (s *sub) requeueAll() {
+func (s *sub) requeueAll() { s.settleAll(control.Interrupted) }
+
+// settleAll applies one outcome to the deliveries that s has left after its earlier settlements.
+func (s *sub) settleAll(f control.Fate) {
 	if q := s.q; s.Unacked() == 0 || q.settlesAtOnce(s.Unacked()) {
-		q.msgs.SettleAll(&s.Holder, control.Interrupted)
+		q.msgs.SettleAll(&s.Holder, f)
 	} else {
-		q.settling = append(q.settling, longSettlement{s: s})
-		q.Schedule()
+		s.leaving = true
+		q.settleLater(longSettlement{s: s, fate: f})
 	}
 }
 
@@ -55,9 +68,8 @@ func (s *sub) settle(r Settle) {
 	}
 	left := r
 	left.Spans = slices.Clone(r.Spans)
-	s.q.settling = append(s.q.settling, longSettlement{s: s, request: &left})
+	s.q.settleLater(longSettlement{s: s, request: &left})
 	s.at.settling = append(s.at.settling, r.Number)
-	s.q.Schedule()
 }
 
 func always() bool { return true }
@@ -74,7 +86,7 @@ func (s *sub) settleSpan(r *Settle, span Span, proceed func() bool) (next uint64
 func (l longSettlement) advance(proceed func() bool) bool {
 	s, r := l.s, l.request
 	if r == nil {
-		return s.q.msgs.SettleWhile(&s.Holder, control.Interrupted, proceed)
+		return s.q.msgs.SettleWhile(&s.Holder, l.fate, proceed)
 	}
 	for ; len(r.Spans) > 0; r.Spans = r.Spans[1:] {
 		if next, done := s.settleSpan(r, r.Spans[0], proceed); !done {
@@ -120,6 +132,22 @@ func (q *queueRuntime) continueSettling(proceed func() bool) bool {
 	}
 	q.settling = nil
 	return false
+}
+
+// settleDuringTakeover gives one allowance to the long settlements of a leader that makes no passes yet. An edge needs their report to close
+// its channels, so they do not wait for the other edges. A queue that pauses until a commit continues when that commit wakes the engine.
+func (e *Engine) settleDuringTakeover() {
+	e.trackerEnv.RefillSteps()
+	e.resettling = slices.DeleteFunc(e.resettling, func(q *queueRuntime) bool {
+		if !e.trackerEnv.HasSteps() {
+			return false
+		}
+		q.msgs.BeginPass()
+		return !q.continueSettling(q.msgs.StepRemoval)
+	})
+	if !e.trackerEnv.HasSteps() {
+		e.loop.Wake()
+	}
 }
 
 // dropSettling forgets the long settlements of a deleted queue.

@@ -19,8 +19,9 @@ const reportPatience = 3 * time.Second
 
 // postponedOutcomes holds the postponed outcomes of one queue.
 type postponedOutcomes struct {
-	holder tracker.Holder
-	list   []outcome
+	holder   tracker.Holder
+	list     []outcome
+	applying bool // the settings are current, and the rest of the list waits for another pass
 }
 
 // outcome is a consumer's decision about one delivery.
@@ -98,17 +99,31 @@ func (at *attachment) reportable() uint64 {
 // hasPostponed reports whether outcomes of q wait for its settings.
 func (q *queueRuntime) hasPostponed() bool { return q.e.postponed.queues[q] != nil }
 
-// applyPostponed applies the postponed outcomes of q if its settings are current.
-func (q *queueRuntime) applyPostponed() {
+// applyingPostponed reports whether q is between two passes that apply its postponed outcomes.
+func (q *queueRuntime) applyingPostponed() bool {
 	outcomes := q.e.postponed.queues[q]
-	if outcomes == nil || !q.SettingsCurrent() {
-		return
+	return outcomes != nil && outcomes.applying
+}
+
+// applyPostponed applies the postponed outcomes of q if its settings are current. It reports whether a later pass must continue. As with a
+// longSettlement, the queue then does nothing else.
+func (q *queueRuntime) applyPostponed() (unfinished bool) {
+	outcomes := q.e.postponed.queues[q]
+	if outcomes == nil {
+		return false
 	}
-	for _, o := range outcomes.list {
-		q.e.applyOutcome(q, &outcomes.holder, o)
+	if outcomes.applying = q.SettingsCurrent(); !outcomes.applying {
+		return false
 	}
 	q.UnackedChanged()
+	for ; len(outcomes.list) > 0; outcomes.list = outcomes.list[1:] {
+		if !q.msgs.StepRemoval() {
+			return true
+		}
+		q.e.applyOutcome(q, &outcomes.holder, outcomes.list[0])
+	}
 	q.e.endPostponement(q)
+	return false
 }
 
 func (e *Engine) endPostponement(q *queueRuntime) {

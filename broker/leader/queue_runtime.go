@@ -105,9 +105,9 @@ func (q *queueRuntime) serve() {
 		return
 	}
 	q.msgs.BeginPass()
-	q.applyPostponed()
 	dispatched := false
 	switch {
+	case q.applyPostponed():
 	case len(q.settling) > 0 && q.continueSettling(q.msgs.StepRemoval):
 	case q.draining():
 		q.drainDeleted()

@@ -77,9 +77,6 @@ func (e *Engine) resume(at *attachment, r Resume) {
 
 // resumed applies the requests that were buffered while the edge was resuming. It ends any subscription that the edge did not resume.
 func (e *Engine) resumed(at *attachment) {
-	for _, s := range at.before { // the new subscription takes over only what the old one really holds
-		s.q.continueSettling(always)
-	}
 	// An edge reports a message as held until its settlement is confirmed. First record which messages already have an uncommitted
 	// settlement, so that they are not assigned to the edge again and settled twice.
 	for _, s := range e.control.Uncommitted() {
@@ -112,15 +109,19 @@ func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 }
 
 // replace makes the resumed subscription s take over from old. The unacknowledged messages in arrived, which reached the edge, move to s.
-// The rest were lost in transit and become ready again.
+// That includes those with an unfinished settlement, which the edge resends for s. The rest stay with old until its long settlements are
+// complete. Any that are left then were lost in transit, and become ready again.
 func (s *sub) replace(old *sub, arrived []Span) {
 	msgs := s.q.msgs
 	s.q.dispatch.Remove(&old.Consumer, &s.Consumer)
 	s.q.direct.remove(old)
+	if old.leaving { // the edge was evicted
+		return
+	}
 	for _, span := range arrived {
 		msgs.EachUnacked(&old.Holder, tracker.Span(span), func(seq uint64) { msgs.Transfer(&old.Holder, &s.Holder, seq) })
 	}
-	msgs.SettleAll(&old.Holder, control.Unseen)
+	old.settleAll(control.Unseen)
 }
 
 // ErrNotResumed is the ErrNoQueue of a consumer whose queue was deleted while its edge had no link to the leader. Only the edge reports it.

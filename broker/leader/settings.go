@@ -109,13 +109,13 @@ func (q *queueRuntime) awaitsRemoval() bool {
 	return q.msgs.Suspended() && time.Since(q.e.settings.since) < removalPatience
 }
 
-// afterRemovals runs f once the queue no longer awaits a removal or a longSettlement.
+// afterRemovals runs f once the queue no longer awaits a removal, a longSettlement, or the rest of its postponed outcomes.
 func (e *Engine) afterRemovals(id queue.ID, f func()) {
 	q := e.runtimeOf(id)
 	if q != nil {
 		q.upToDate()
 	}
-	if q == nil || (!q.awaitsRemoval() && len(q.settling) == 0) {
+	if q == nil || (!q.awaitsRemoval() && len(q.settling) == 0 && !q.applyingPostponed()) {
 		f()
 		return
 	}

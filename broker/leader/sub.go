@@ -18,6 +18,7 @@ type sub struct {
 	list     []Delivery // deliveries collected for the next Deliveries event
 	deferred int        // the number of delivery events that are waiting for a commit
 	fresh    bool       // subscribed before this new leader knew all consumers; canceled if an exclusive consumer resumes later
+	leaving  bool       // a longSettlement settles all deliveries of s, so a resumed subscription must not take them over
 	notified bool       // s is counted in q.direct
 
 	reservation *reservation // nil unless s has reserved memory or waits for it

@@ -15,6 +15,7 @@ type takeover struct {
 	serving     bool                // the takeover has ended
 	pending     map[EdgeID]bool     // edges that have yet to resume; the value is true once the edge has responded to Announce
 	waiting     []func()            // operations that are deferred until the takeover ends
+	resettling  []*queueRuntime     // the queues with long settlements; see settleDuringTakeover
 	lastAtStart map[queue.ID]uint64 // each queue's last sequence number when this leader started, if below its delivery mark; see startBusyQueues
 }
 
@@ -110,7 +111,7 @@ func (e *Engine) arrived(edge EdgeID) {
 	if len(e.pending) > 0 || e.serving {
 		return
 	}
-	e.serving = true
+	e.serving, e.resettling = true, nil
 	for _, q := range e.queues {
 		q.used = time.Now()
 		q.Schedule()
