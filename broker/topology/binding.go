@@ -119,6 +119,7 @@ func (v *vhost) link(b Binding) *Binding {
 	if b.RoutingKey == b.Destination {
 		b.RoutingKey = b.Destination
 	}
+	v.edits++
 	return v.bindings.put(&b)
 }
 
@@ -126,6 +127,7 @@ func (v *vhost) link(b Binding) *Binding {
 func (v *vhost) removeBindings(bs iter.Seq[*Binding], changes []Change) ([]string, []Change) {
 	var sources []string
 	for _, b := range slices.Collect(bs) { // collected first, because the index must not change during an iteration
+		v.edits++
 		v.bindings.remove(b)
 		changes = append(changes, v.bindingChange(BindingRemoved, b))
 		if len(sources) == 0 || sources[len(sources)-1] != b.Source { // bindings are sorted by source, so duplicates are adjacent

@@ -94,6 +94,7 @@ func CheckExchangeDeletion(vhost, name string) error {
 
 // keepExchange stores a new exchange.
 func (t *Topology) keepExchange(v *vhost, x *Exchange) {
+	v.edits++
 	v.exchanges[x.Name] = x
 	t.used.exchanges++
 }
@@ -182,6 +183,7 @@ func (t *Topology) deleteExchange(c DeleteExchange) (Result, error) {
 func (t *Topology) removeExchange(v *vhost, x *Exchange, changes []Change) ([]string, []Change) {
 	_, changes = v.removeBindings(v.bindings.from(x.Name), changes)
 	sources, changes := v.removeBindings(v.bindings.to(end{x.Name, true}), changes)
+	v.edits++
 	delete(v.exchanges, x.Name)
 	t.used.exchanges--
 	changes = append(changes, Change{Kind: ExchangeRemoved, VHost: v.name, Exchange: x})

@@ -14,8 +14,11 @@ import (
 // policies holds a vhost's policies and each queue's effective policies. Package policy interprets them.
 type policies struct {
 	user, operator rules
-	effective      map[queue.ID]effectivePolicies // has no entry for a queue without a matching policy
+	effective      effectiveByQueue
 }
+
+// effectiveByQueue has no entry for a queue without a matching policy.
+type effectiveByQueue map[queue.ID]effectivePolicies
 
 // rules holds one kind of policy for a vhost: user policies or operator policies.
 type rules struct {
@@ -70,15 +73,15 @@ func (p *policies) ofQueue(q *Queue) effectivePolicies {
 }
 
 // store sets a queue's effective policies.
-func (p *policies) store(q *Queue, f effectivePolicies) {
+func (e *effectiveByQueue) store(q *Queue, f effectivePolicies) {
 	if f == (effectivePolicies{}) {
-		p.leave(q)
+		delete(*e, q.ID)
 		return
 	}
-	if p.effective == nil {
-		p.effective = make(map[queue.ID]effectivePolicies)
+	if *e == nil {
+		*e = make(effectiveByQueue)
 	}
-	p.effective[q.ID] = f
+	(*e)[q.ID] = f
 }
 
 // hasKey reports whether any policy defines key.

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -22,28 +23,20 @@ const (
 	policiesPerWork = 4
 )
 
-// Prepare does the slow part of an encoded command in advance, so that Apply holds the caller's exclusive lock only briefly. It reports
-// whether the command has such a part, as the change of a policy has. Prepare may run concurrently with reads, but not with itself or with
-// a change. It never affects a result, even if other commands come first or the command is never applied.
-func (t *Topology) Prepare(encoded []byte) bool {
-	if len(encoded) < 2 || (encoded[1] != kindSetPolicy && encoded[1] != kindClearPolicy) {
-		return false
-	}
-	c, err := DecodeCommand(encoded)
-	if err != nil {
-		return false // the caller gets the error when it decodes the command for Apply
-	}
+func (t *Topology) preparePolicy(c Command) bool {
 	r, err := t.checkPolicyCommand(c)
 	if err != nil || r.changesNothing() {
 		return false // Apply returns the error
 	}
-	t.prepared = t.planReplacement(r)
+	p := t.planReplacement(r)
+	if len(p.moves) > maxInPlace {
+		p.effective = maps.Clone(r.v.policies.effective)
+		t.storeMoves(&p.effective, p.moves)
+		p.changes = changesOf(p)
+	}
+	t.prepared = p
 	return true
 }
-
-// Work returns the work that commands have done apart from making their Changes. One unit is about the cost of examining one queue.
-// Snapshots omit this number, so only values from the same Topology are comparable. Work must not run concurrently with Prepare.
-func (t *Topology) Work() uint64 { return t.work }
 
 // replacement adds, changes or removes one policy, so old or now may be nil.
 type replacement struct {
@@ -62,7 +55,11 @@ type policyPlan struct {
 	both     policy.Set // the old and the new policy; objects that neither matches cannot change
 	comparer settingsComparer
 	moves    []move   // sorted by queue name
-	outdated []string // the names of the queues that were added, revised or removed after moves was computed
+	outdated []*Queue // the queues that were added, revised or removed after moves was computed
+
+	// Prepare sets these fields if there are many moves.
+	effective effectiveByQueue // the vhost's effective policies after the change
+	changes   []Change         // the result of changesOf; nil if it is outdated
 }
 
 // move gives a queue other effective policies.
@@ -116,7 +113,7 @@ func (t *Topology) outdatePrepared(v *vhost, q *Queue) {
 	case len(p.outdated) == maxOutdated:
 		t.prepared = nil
 	default:
-		p.outdated = append(p.outdated, q.Name)
+		p.outdated = append(p.outdated, q)
 	}
 }
 
@@ -127,14 +124,21 @@ func (t *Topology) takePlan(r replacement) *policyPlan {
 	if p == nil || p.v != r.v || p.operator != r.operator || p.old != r.old || !samePolicy(p.now, r.now) {
 		return t.planReplacement(r)
 	}
-	for _, name := range p.outdated {
+	for _, old := range p.outdated {
+		name := old.Name
+		p.changes = nil
+		delete(p.effective, old.ID)
 		i, found := slices.BinarySearchFunc(p.moves, name, func(m move, name string) int { return strings.Compare(m.queue.Name, name) })
 		if found {
 			p.moves = slices.Delete(p.moves, i, i+1)
 		}
 		if q := p.v.queues[name]; q != nil {
+			to := p.v.policies.effective[q.ID]
 			if m, ok := t.moveOf(p, q); ok {
-				p.moves = slices.Insert(p.moves, i, m)
+				p.moves, to = slices.Insert(p.moves, i, m), m.to
+			}
+			if p.effective != nil {
+				p.effective.store(q, to)
 			}
 		}
 	}
@@ -157,16 +161,34 @@ func (t *Topology) changePolicy(c Command) (Result, error) {
 	}
 	rules.set = p.set
 	t.revisions++
-	changes := append(make([]Change, 0, 1+len(p.moves)), Change{Kind: PoliciesChanged, VHost: v.name})
+	if p.effective != nil {
+		v.policies.effective = p.effective
+	} else {
+		t.storeMoves(&v.policies.effective, p.moves)
+	}
+	if p.changes == nil {
+		p.changes = changesOf(p)
+	}
+	affected := func(x *Exchange) bool { return p.both.Match(policy.Exchange, x.Name) != nil }
+	return Result{Changes: t.rematchExchanges(v, affected, p.changes)}, nil
+}
+
+func (t *Topology) storeMoves(effective *effectiveByQueue, moves []move) {
+	for _, m := range moves {
+		effective.store(m.queue, m.to)
+	}
+	t.work += uint64(len(moves))
+}
+
+// changesOf lists the changes of the queues. The list has room for those of the exchanges, so that appending them does not copy it.
+func changesOf(p *policyPlan) []Change {
+	changes := append(make([]Change, 0, 1+len(p.moves)+len(p.v.exchanges)), Change{Kind: PoliciesChanged, VHost: p.v.name})
 	for _, m := range p.moves {
-		v.policies.store(m.queue, m.to)
 		if m.changed {
-			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: m.queue})
+			changes = append(changes, Change{Kind: QueueChanged, VHost: p.v.name, Queue: m.queue})
 		}
 	}
-	t.work += uint64(len(p.moves))
-	affected := func(x *Exchange) bool { return p.both.Match(policy.Exchange, x.Name) != nil }
-	return Result{Changes: t.rematchExchanges(v, affected, changes)}, nil
+	return changes
 }
 
 // policiesChanged compiles all policies of a vhost, recomputes the effective policies of all its objects, and returns the resulting changes.
@@ -182,7 +204,7 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 		if from == to {
 			continue
 		}
-		v.policies.store(q, to)
+		v.policies.effective.store(q, to)
 		if comparer.differ(q, from, to) {
 			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: q})
 		}
@@ -205,6 +227,7 @@ func (t *Topology) rematchExchanges(v *vhost, affected func(*Exchange) bool, cha
 		}
 		now := *x // copy, because readers may still hold the old value
 		now.alternate, now.hasAlternate, now.deduplication = name, ok, deduplication
+		v.edits++
 		v.exchanges[x.Name] = &now
 		changes = append(changes, Change{Kind: ExchangeChanged, VHost: v.name, Exchange: &now})
 	}

@@ -102,7 +102,7 @@ func applyRecomputingAll(t *testing.T, top *Topology, c Command) []Change {
 	changes := []Change{{Kind: PoliciesChanged, VHost: v.name}}
 	for _, q := range top.Queues(v.name) {
 		before := top.Settings(q)
-		if v.policies.store(q, v.policies.ofQueue(q)); top.Settings(q) != before {
+		if v.policies.effective.store(q, v.policies.ofQueue(q)); top.Settings(q) != before {
 			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: q})
 		}
 	}
@@ -137,7 +137,7 @@ func TestWorkOfAPolicyChange(t *testing.T) {
 	}{
 		{name: "a pattern with a prefix visits no other queue", pattern: `^tenant1\.`},
 		{name: "queues with equal arguments are resolved once", pattern: ".*", perQueue: 2},
-		{name: "a prepared change only stores its result", pattern: ".*", distinct: true, prepare: true, perQueue: 1},
+		{name: "a small prepared change only stores its result", pattern: ".*", distinct: true, prepare: true, perQueue: 1},
 	} {
 		work := func(queues int) uint64 {
 			top, set := withQueues(t, queues, c.distinct), lengthPolicy(c.pattern, 1)

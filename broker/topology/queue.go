@@ -199,12 +199,13 @@ func (t *Topology) removeQueue(q *Queue, changes []Change) []Change {
 
 // keep adds a queue to all indexes.
 func (t *Topology) keep(v *vhost, q *Queue) {
+	v.edits++
 	if q.Hidden() {
 		v.hidden[q.Name] = q
 	} else {
 		v.queues[q.Name] = q
 		v.sorted.ReplaceOrInsert(q)
-		v.policies.store(q, v.policies.ofQueue(q))
+		v.policies.effective.store(q, v.policies.ofQueue(q))
 		t.outdatePrepared(v, q)
 		if IsReplyQueue(q.Name) {
 			v.replies++
@@ -212,18 +213,16 @@ func (t *Topology) keep(v *vhost, q *Queue) {
 			t.used.queues++
 		}
 	}
-	t.byID[q.ID] = q
-	if q.Paused {
-		t.paused[q.ID] = q
+	t.index(q)
+	if rest := t.deletion.restFor(v); rest != nil {
+		rest.index(q)
 	}
-	t.owned.add(q.Owner, q)
-	t.homes.add(q.Home, q)
-	t.groups.add(groupKey(q.Group), q)
 }
 
 // forget removes a queue from all indexes.
 func (t *Topology) forget(q *Queue) {
 	v := t.vhosts[q.VHost]
+	v.edits++
 	if q.Hidden() {
 		delete(v.hidden, q.Name)
 	} else {
@@ -238,15 +237,9 @@ func (t *Topology) forget(q *Queue) {
 		}
 	}
 	t.unindex(q)
-}
-
-// unindex removes a queue from the indexes that span all vhosts.
-func (t *Topology) unindex(q *Queue) {
-	delete(t.byID, q.ID)
-	delete(t.paused, q.ID)
-	t.owned.remove(q.Owner, q)
-	t.homes.remove(q.Home, q)
-	t.groups.remove(groupKey(q.Group), q)
+	if rest := t.deletion.restFor(v); rest != nil {
+		rest.unindex(q)
+	}
 }
 
 const (

@@ -96,7 +96,9 @@ func (t *Topology) removeAdded(changes []Change) {
 	for _, c := range slices.Backward(changes) {
 		switch c.Kind {
 		case BindingAdded:
-			t.vhosts[c.VHost].bindings.remove(c.Binding)
+			v := t.vhosts[c.VHost]
+			v.edits++
+			v.bindings.remove(c.Binding)
 		case ExchangeAdded:
 			t.removeExchange(t.vhosts[c.VHost], c.Exchange, nil)
 		case QueueAdded:

@@ -11,11 +11,9 @@
 package topology
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/google/btree"
 
@@ -29,11 +27,7 @@ const DefaultVHost = "/"
 // Topology is the state machine of the definitions. It is not safe for concurrent use.
 type Topology struct {
 	vhosts map[string]*vhost
-	byID   map[queue.ID]*Queue
-	paused map[queue.ID]*Queue
-	owned  index // exclusive queues by owning connection
-	homes  index // transient queues by home node
-	groups index // replicated queues by their group
+	queueIndexes
 
 	used usage
 
@@ -52,7 +46,8 @@ type Topology struct {
 	revisions uint64 // not replicated; see Revisions
 	work      uint64 // not replicated; see Work
 
-	prepared *policyPlan // not replicated; see Prepare
+	prepared *policyPlan   // not replicated; see Prepare
+	deletion *deletionPlan // not replicated; see Prepare
 
 	appliedIndex uint64 // the last applied log index; not in snapshots, see SetAppliedIndex
 
@@ -70,12 +65,8 @@ func New() *Topology {
 
 func empty() *Topology {
 	return &Topology{
-		vhosts: make(map[string]*vhost),
-		byID:   make(map[queue.ID]*Queue),
-		paused: make(map[queue.ID]*Queue),
-		owned:  make(index),
-		homes:  make(index),
-		groups: make(index),
+		vhosts:       make(map[string]*vhost),
+		queueIndexes: newQueueIndexes(),
 
 		arguments:     make(sharedArguments),
 		parameters:    make(map[parameterKey]Parameter),
@@ -213,39 +204,4 @@ func (t *Topology) Contents() []Change {
 		}
 	}
 	return changes
-}
-
-// index groups queues by a string key.
-type index map[string]map[queue.ID]*Queue
-
-func (i index) add(name string, q *Queue) {
-	if name == "" {
-		return
-	}
-	if i[name] == nil {
-		i[name] = make(map[queue.ID]*Queue)
-	}
-	i[name][q.ID] = q
-}
-
-func (i index) remove(name string, q *Queue) {
-	delete(i[name], q.ID)
-	if len(i[name]) == 0 {
-		delete(i, name)
-	}
-}
-
-// sorted lists the queues under name in the order of their ids.
-func (i index) sorted(name string) []*Queue {
-	return slices.SortedFunc(maps.Values(i[name]), func(a, b *Queue) int {
-		return cmp.Compare(a.ID, b.ID)
-	})
-}
-
-// groupKey returns the index key of a group, or "" for group 0.
-func groupKey(group uint64) string {
-	if group == 0 {
-		return ""
-	}
-	return strconv.FormatUint(group, 10)
 }

@@ -22,6 +22,7 @@ type vhost struct {
 	hidden    map[string]*Queue     // internal queues of exchanges
 	bindings  bindingIndex
 	policies  policies
+	edits     uint64 // not replicated; grows with every change of a queue, an exchange or a binding; see deletionPlan
 }
 
 // end identifies the destination of a binding: a queue or an exchange.
@@ -154,31 +155,4 @@ func (t *Topology) newVHost(def VHost) *vhost {
 	}
 	t.vhosts[def.Name] = v
 	return v
-}
-
-func (t *Topology) deleteVHost(c DeleteVHost) (Result, error) {
-	v := t.vhosts[c.Name]
-	if v == nil {
-		return Result{}, nil
-	}
-	if v.def.Protected {
-		return Result{}, refuse(ErrPreconditionFailed, "Refusing to delete virtual host '%s' because it is protected from deletion", v.name)
-	}
-	changes := make([]Change, 0, v.bindings.len()+len(v.exchanges)+len(v.hidden)+len(v.queues)+1)
-	for b := range v.bindings.all {
-		changes = append(changes, v.bindingChange(BindingRemoved, b))
-	}
-	for _, x := range t.Exchanges(c.Name) {
-		changes = append(changes, Change{Kind: ExchangeRemoved, VHost: c.Name, Exchange: x})
-	}
-	for _, q := range v.allQueues() {
-		t.unindex(q) // the vhost's own indexes are dropped with it
-		changes = append(changes, Change{Kind: QueueRemoved, VHost: c.Name, Queue: q})
-	}
-	t.used.queues -= v.countedQueues()
-	t.used.exchanges -= len(v.exchanges)
-	t.prepared = nil
-	delete(t.vhosts, c.Name)
-	t.forgetParameters(c.Name)
-	return Result{Changes: append(changes, Change{Kind: VHostRemoved, VHost: c.Name})}, nil
 }

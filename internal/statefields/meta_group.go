@@ -30,12 +30,13 @@ var metaGroup = declarations{
 	"topology.Topology": {
 		stored("vhosts parameters links"),
 		stored("lastID serial linkRevision").notIn(Backup|Standby, "each cluster has its own counters, which a standby only raises"),
-		derived("byID paused owned homes groups used parameterKeys linkCount level"),
-		local("arguments revisions work prepared appliedIndex announced closed"),
+		derived("queueIndexes used parameterKeys linkCount level"),
+		local("arguments revisions work prepared deletion appliedIndex announced closed"),
 	},
-	"topology.usage": {derived("queues exchanges")},
-	"topology.vhost": {stored("name def limits exchanges queues hidden bindings policies"), derived("sorted replies")},
-	"topology.VHost": {stored("Name Description Tags DefaultQueueType Protected")},
+	"topology.queueIndexes": {derived("byID paused owned homes groups")},
+	"topology.usage":        {derived("queues exchanges")},
+	"topology.vhost":        {stored("name def limits exchanges queues hidden bindings policies"), derived("sorted replies"), local("edits")},
+	"topology.VHost":        {stored("Name Description Tags DefaultQueueType Protected")},
 	"topology.Exchange": {
 		stored("VHost Name Type Durable AutoDelete Internal Arguments DelayQueue HistoryQueue sinceLevel3"),
 		stored("Serial").notIn(Backup, "a restore declares the exchange again"),

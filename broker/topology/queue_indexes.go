@@ -1,0 +1,88 @@
+package topology
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// queueIndexes holds the indexes that span all vhosts.
+type queueIndexes struct {
+	byID   map[queue.ID]*Queue
+	paused map[queue.ID]*Queue
+	owned  index // exclusive queues by owning connection
+	homes  index // transient queues by home node
+	groups index // replicated queues by their group
+}
+
+func newQueueIndexes() queueIndexes {
+	return queueIndexes{make(map[queue.ID]*Queue), make(map[queue.ID]*Queue), make(index), make(index), make(index)}
+}
+
+func (x *queueIndexes) index(q *Queue) {
+	x.byID[q.ID] = q
+	if q.Paused {
+		x.paused[q.ID] = q
+	}
+	x.owned.add(q.Owner, q)
+	x.homes.add(q.Home, q)
+	x.groups.add(groupKey(q.Group), q)
+}
+
+func (x *queueIndexes) unindex(q *Queue) {
+	delete(x.byID, q.ID)
+	delete(x.paused, q.ID)
+	x.owned.remove(q.Owner, q)
+	x.homes.remove(q.Home, q)
+	x.groups.remove(groupKey(q.Group), q)
+}
+
+func (x *queueIndexes) cloneIndexes() *queueIndexes {
+	return &queueIndexes{maps.Clone(x.byID), maps.Clone(x.paused), x.owned.clone(), x.homes.clone(), x.groups.clone()}
+}
+
+// index groups queues by a string key.
+type index map[string]map[queue.ID]*Queue
+
+func (i index) add(name string, q *Queue) {
+	if name == "" {
+		return
+	}
+	if i[name] == nil {
+		i[name] = make(map[queue.ID]*Queue)
+	}
+	i[name][q.ID] = q
+}
+
+func (i index) remove(name string, q *Queue) {
+	delete(i[name], q.ID)
+	if len(i[name]) == 0 {
+		delete(i, name)
+	}
+}
+
+func (i index) clone() index {
+	c := make(index, len(i))
+	for name, queues := range i {
+		c[name] = maps.Clone(queues)
+	}
+	return c
+}
+
+// sorted lists the queues under name in the order of their ids.
+func (i index) sorted(name string) []*Queue {
+	return slices.SortedFunc(maps.Values(i[name]), func(a, b *Queue) int {
+		return cmp.Compare(a.ID, b.ID)
+	})
+}
+
+// groupKey returns the index key of a group, or "" for group 0.
+func groupKey(group uint64) string {
+	if group == 0 {
+		return ""
+	}
+	return strconv.FormatUint(group, 10)
+}
