@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
@@ -10,21 +11,43 @@ import (
 
 // Revise changes a queue's settings unless the queue already has a newer revision. On return, it has these settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
+	return e.exec(ctx, func(done func()) { e.submitRevision(c, done) })
+}
+
+// ReviseAll is like Revise for several queues, whose changes share one log entry. The engine handles them in one step, so the caller must
+// limit their number.
+func (e *Engine) ReviseAll(ctx context.Context, list []queue.Revise) error {
+	if len(list) == 0 {
+		return nil
+	}
+	list = slices.Clone(list) // the caller may stop waiting first
 	return e.exec(ctx, func(done func()) {
-		// If the change removes the dead-letter exchange, stop removing messages until the change commits. Otherwise a message could expire
-		// under the old settings, and the new settings would then discard it instead of dead-lettering it.
-		q := e.queues[c.Queue]
-		waits := q != nil && q.settings.DeadLetters && !c.Settings.DeadLetters
-		if waits {
-			q.msgs.BeginRevision()
-		}
-		e.control.Submit(c.Command(), func(queue.Result) {
-			if waits {
-				q.msgs.EndRevision()
-				e.touched(q.id)
+		left := len(list)
+		committed := func() {
+			if left--; left == 0 {
+				done()
 			}
-			done()
-		})
+		}
+		for _, c := range list {
+			e.submitRevision(c, committed)
+		}
+	})
+}
+
+func (e *Engine) submitRevision(c queue.Revise, committed func()) {
+	// If the change removes the dead-letter exchange, stop removing messages until the change commits. Otherwise a message could expire
+	// under the old settings, and the new settings would then discard it instead of dead-lettering it.
+	q := e.queues[c.Queue]
+	waits := q != nil && q.settings.DeadLetters && !c.Settings.DeadLetters
+	if waits {
+		q.msgs.BeginRevision()
+	}
+	e.control.Submit(c.Command(), func(queue.Result) {
+		if waits {
+			q.msgs.EndRevision()
+			e.touched(q.id)
+		}
+		committed()
 	})
 }
 

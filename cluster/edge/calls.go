@@ -70,6 +70,20 @@ func (e *Edge) Revise(ctx context.Context, c queue.Revise) error {
 	return err
 }
 
+// ReviseAll is like Revise for several queues of one target, and takes one request and one log entry. Before level 6, a leader may commit
+// the changes one by one, which can take longer than a request may.
+func (e *Edge) ReviseAll(ctx context.Context, t Target, list []queue.Revise) error {
+	if len(list) == 0 {
+		return nil
+	}
+	commands := make([]queue.Command, len(list))
+	for i, c := range list {
+		commands[i] = c.Command()
+	}
+	_, err := e.callTarget(ctx, t, list[0].Queue, &pb.CallRequest{Call: &pb.CallRequest_Configure{Configure: queue.EncodeCommands(commands...)}})
+	return err
+}
+
 // ForgetQueue removes a queue and its messages from the queue's group.
 func (e *Edge) ForgetQueue(ctx context.Context, id queue.ID, t Target) error {
 	_, err := e.callTarget(ctx, t, id, &pb.CallRequest{Call: &pb.CallRequest_Forget{Forget: true}})
@@ -207,20 +221,18 @@ func configure(ctx context.Context, engine *leader.Engine, encoded []byte) error
 	if err != nil {
 		return err
 	}
-	for _, c := range commands {
+	list := make([]queue.Revise, len(commands))
+	for i, c := range commands {
 		switch c := c.(type) {
 		case queue.Configure:
-			err = engine.Configure(ctx, c.Queue, c.Settings)
+			list[i] = queue.Revise{Queue: c.Queue, Settings: c.Settings}
 		case queue.Revise:
-			err = engine.Revise(ctx, c)
+			list[i] = c
 		default:
-			err = fmt.Errorf("unexpected command %T in a request to configure queues: %w", c, leader.ErrUnavailable)
-		}
-		if err != nil {
-			return err
+			return fmt.Errorf("unexpected command %T in a request to configure queues: %w", c, leader.ErrUnavailable)
 		}
 	}
-	return nil
+	return engine.ReviseAll(ctx, list)
 }
 
 // demandTimeout is the time limit for one AwaitDemand attempt. The leader may delay its response for up to leader.DemandWait.
