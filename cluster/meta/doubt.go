@@ -141,7 +141,7 @@ func (a *announcer) Pending(ctx context.Context, req *pb.MetaPendingRequest) (*p
 		resp.InDoubt = append(resp.InDoubt, uint64(id))
 	}
 	resp.Queues = queueIDs(a.deletions.list())
-	resp.Applied = a.fsm.defined.Load()
+	resp.Applied = a.fsm.defined.of("")
 	return &resp, nil
 }
 

@@ -33,7 +33,7 @@ type fsm struct {
 	deletions *deletions
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
-	defined   atomic.Uint64 // index of the last entry that changed definitions or access; set before the change is visible in View
+	defined   definedIndex  // set before a change is visible in View
 	logBytes  atomic.Int64  // cost of the entries since the last snapshot; see replayCost
 	lastBytes atomic.Int64  // size of the last snapshot
 
@@ -84,9 +84,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if lastForgotten(f.state) != forgotten {
 		f.shrunk = time.Now()
 	}
-	if len(eff.changes)+len(eff.permitted)+len(eff.limited) > 0 {
-		f.defined.Store(l.Index)
-	}
+	f.defined.record(l.Index, &eff)
 	if eff.affectsExport() {
 		f.revision.Add(1)
 	}
@@ -234,7 +232,7 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	f.state = s
 	f.revision.Add(1)
 	f.pair.Store(s.pair)
-	f.defined.Store(s.applied)
+	f.defined.reset(s.applied)
 	f.mu.Unlock()
 	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, limited: limited, evictions: evictions,
 		reassigned: true, paired: paired})

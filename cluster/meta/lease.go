@@ -42,14 +42,14 @@ type Lease struct {
 	stuck    atomic.Bool // the last two renewals failed
 	declined atomic.Bool // set if the last read barrier did not request a lease; see readBarrier.declinesLease
 	wake     chan struct{}
-	visible  func(context.Context) error
+	visible  func(ctx context.Context, vhost string) error
 
 	mu          sync.Mutex
 	unreachable time.Duration // time spent on failed requests since the meta leader last responded
 	changed     chan struct{} // closed and replaced when the lease is extended or the node goes offline
 }
 
-func newLease(visible func(context.Context) error) *Lease {
+func newLease(visible func(ctx context.Context, vhost string) error) *Lease {
 	return &Lease{origin: time.Now(), visible: visible, wake: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
@@ -74,7 +74,10 @@ func (l *Lease) AwaitUnlessOffline(ctx context.Context, t time.Time) error {
 // AwaitVisible waits until every lease holder has applied the definitions that this node has now. A read calls it before responding,
 // because this node may be ahead of the others, and a later read on another node must not return older definitions. It also waits for this
 // node's watchers, so that a later publish is routed by those definitions.
-func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx) }
+func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx, "") }
+
+// AwaitVisibleIn is like AwaitVisible for a read that reveals only one vhost. It need not wait for a large change of another vhost.
+func (l *Lease) AwaitVisibleIn(ctx context.Context, vhost string) error { return l.visible(ctx, vhost) }
 
 func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) error {
 	if l.Covers(t) {

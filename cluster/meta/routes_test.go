@@ -58,3 +58,30 @@ func TestReadWaitsForTheLocalRoutingTable(t *testing.T) {
 		})
 	}
 }
+
+func TestReadDoesNotWaitForAnotherVHost(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.startThreeVoters(nil)
+		first, second := c.leader().running(), c.follower().running()
+		_, err := first.Change(t.Context(), topology.DeclareVHost{VHost: topology.VHost{Name: "other"}})
+		must(t, err)
+		notified, resume := make(chan struct{}), make(chan struct{})
+		defer close(resume)
+		second.Watch(func(changes []topology.Change) {
+			if len(changes) == 1 && changes[0].Kind == topology.QueueAdded {
+				close(notified)
+				<-resume
+			}
+		})
+		_, _, err = first.Propose(t.Context(), declare("q"))
+		must(t, err)
+		<-notified
+		for vhost, want := range map[string]error{"other": nil, "/": ErrUnavailable} {
+			short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			if err := second.Lease().AwaitVisibleIn(short, vhost); !errors.Is(err, want) {
+				t.Errorf("a read of %q returned %v, want %v", vhost, err, want)
+			}
+			cancel()
+		}
+	})
+}

@@ -81,9 +81,9 @@ func (v *visibility) AwaitVisible(ctx context.Context, index uint64) error {
 }
 
 // awaitDefinitionsVisible waits until the definitions that View shows are in effect on every node. That includes this node, because View
-// shows an entry before the watchers, such as the routing table, have it.
-func (v *visibility) awaitDefinitionsVisible(ctx context.Context) error {
-	index := v.fsm.defined.Load()
+// shows an entry before the watchers, such as the routing table, have it. It covers access and one vhost, or all vhosts if the name is "".
+func (v *visibility) awaitDefinitionsVisible(ctx context.Context, vhost string) error {
+	index := v.fsm.defined.of(vhost)
 	if v.fsm.progress.now() < index {
 		bounded, cancel := context.WithTimeout(ctx, v.cfg.ApplyTimeout)
 		defer cancel()
