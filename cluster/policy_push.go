@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
-// policyTimeout is the time limit for pushing a policy change to one queue. It is longer than an election takes.
+// policyTimeout is the time limit for pushing a policy change to one batch of queues. It is longer than an election takes.
 const policyTimeout = 3 * time.Second
 
 // affectedQueues returns the queues whose leaders must acknowledge a command. It includes a policy's queues even if a SetPolicy changes
@@ -52,37 +54,48 @@ func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue
 		byTarget[targetOf(q)] = append(byTarget[targetOf(q)], q.ID)
 	}
 	var sending sync.WaitGroup
-	var confirmed sync.Map
+	var mu sync.Mutex
+	unconfirmed := make(map[queue.ID]bool)
 	for target, ids := range byTarget {
 		sending.Go(func() {
-			ctx, giveUp := context.WithCancel(ctx)
-			defer giveUp()
-			err := forEach(slices.Values(ids), func(id queue.ID) error {
-				if err := d.sendRevised(ctx, id); err != nil {
-					giveUp()
-					return err
-				}
-				confirmed.Store(id, true)
-				return nil
-			})
-			if err != nil {
-				d.logger.Warn("policy change is stored but not yet in effect in a queue group; its leader will apply it",
-					"group", target.Group, "queues", len(ids), "error", err)
+			left, err := d.pushTo(ctx, target, ids)
+			if err == nil {
+				return
+			}
+			d.logger.Warn("policy change is stored but not yet in effect in a queue group; its leader will apply it",
+				"group", target.Group, "queues", len(ids), "error", err)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, id := range left {
+				unconfirmed[id] = true
 			}
 		})
 	}
 	sending.Wait()
-	pending := slices.DeleteFunc(slices.Clone(queues), func(q *topology.Queue) bool { _, ok := confirmed.Load(q.ID); return ok })
-	if len(pending) == 0 {
+	if len(unconfirmed) == 0 {
 		return nil
 	}
+	first := queues[slices.IndexFunc(queues, func(q *topology.Queue) bool { return unconfirmed[q.ID] })]
 	return fmt.Errorf("%w: %w: %d of %d queues, including %q, did not confirm it, and will apply it when their leaders are reachable again",
-		leader.ErrUnavailable, policy.ErrPending, len(pending), len(queues), pending[0].Name)
+		leader.ErrUnavailable, policy.ErrPending, len(unconfirmed), len(queues), first.Name)
 }
 
-func (d *Definitions) sendRevised(ctx context.Context, id queue.ID) error {
-	c, defined := currentSettings(d.cfg.Meta, id)
-	if !defined || c.Revision == 0 { // the queue is gone, or its settings have no revision, so a delayed push could overwrite newer settings
+// pushTo sends the settings of one target's queues in batches. After an error, it returns the queues that may lack their settings.
+func (d *Definitions) pushTo(ctx context.Context, target edge.Target, ids []queue.ID) (left []queue.ID, err error) {
+	var pacer wait.Pacer
+	for left = ids; len(left) > 0; left = left[min(len(left), reviseAtOnce):] {
+		list := currentSettingsOf(d.cfg.Meta, left[:min(len(left), reviseAtOnce)], &pacer)
+		// Without a revision, a delayed push could overwrite newer settings.
+		list = slices.DeleteFunc(list, func(c queue.Revise) bool { return c.Revision == 0 })
+		if err := d.sendRevised(ctx, target, list); err != nil {
+			return left, err
+		}
+	}
+	return nil, nil
+}
+
+func (d *Definitions) sendRevised(ctx context.Context, target edge.Target, list []queue.Revise) error {
+	if len(list) == 0 {
 		return nil
 	}
 	if ctx.Err() != nil {
@@ -90,8 +103,14 @@ func (d *Definitions) sendRevised(ctx context.Context, id queue.ID) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 	defer cancel()
-	if err := d.cfg.Edge.Revise(ctx, c); !errors.Is(err, leader.ErrNoQueue) {
-		return err
+	send := func(part []queue.Revise) error {
+		if err := d.cfg.Edge.ReviseAll(ctx, target, part); !errors.Is(err, leader.ErrNoQueue) {
+			return err
+		}
+		return nil
 	}
-	return nil
+	if d.cfg.Meta.Level() < level.Sixth { // an older leader shares a log entry only among concurrent requests
+		return forEach(slices.Chunk(list, 1), send)
+	}
+	return send(list)
 }

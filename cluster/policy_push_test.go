@@ -3,7 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -65,5 +67,44 @@ func TestAPolicyChangeSucceedsOnlyWhenItIsInEffect(t *testing.T) {
 				t.Errorf("%s: %v with the limit %d, want %v with %d", step.name, err, got, step.err, step.limit)
 			}
 		}
+	})
+}
+
+type definedAtLevel6 struct{ definedHere }
+
+func (definedAtLevel6) Level() uint64 { return level.Sixth }
+
+// Each request takes a goroutine, and thousands of them would delay those of clients.
+func TestPolicyForManyQueuesIsPushedInBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const batches = 3
+		top, logger := topology.New(), slog.New(slog.DiscardHandler)
+		top.SetAppliedIndex(1)
+		for i := range batches * reviseAtOnce {
+			if _, err := top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Durable: true, Group: 7}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		log := transient.NewLog(1<<20, func([]queue.ID) {})
+		engine, ended := leader.New(leader.Config{Log: log, Logger: logger}), make(chan error)
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { ended <- engine.Run(ctx) }()
+		defer func() { cancel(); <-ended }()
+		var requests atomic.Int64
+		engines := &Engines{LeaderOf: func(uint64) (string, bool) { requests.Add(1); return "a", true }}
+		engines.add(7, 1, engine, nil)
+		d := NewDefinitions(DefinitionsConfig{Meta: definedAtLevel6{definedHere{top}}, Logger: logger, Edge: edge.New(edge.Config{
+			Self: leader.EdgeID{Node: "a"}, Local: engines,
+			Locate: func(queue.ID) (edge.Target, bool) { return edge.Target{Group: 7}, true },
+		})})
+		p := policy.Policy{Name: "p", Pattern: "q", ApplyTo: "queues", Definition: map[string]any{"max-length": int64(1)}}
+		if _, err := d.Apply(ctx, topology.SetPolicy{VHost: "/", Policy: p}); err != nil {
+			t.Fatal(err)
+		}
+		log.Locked(func(s *queue.State) {
+			if s.QueueCount() != batches*reviseAtOnce || s.Applies() != batches || requests.Load() != batches {
+				t.Errorf("%d queues have settings after %d requests and %d log entries", s.QueueCount(), requests.Load(), s.Applies())
+			}
+		})
 	})
 }

@@ -42,6 +42,22 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 	return c, defined
 }
 
+// reviseAtOnce is the number of queues whose settings share a request and a log entry. A sender waits for each commit before it continues,
+// so the group's other work runs in between.
+const reviseAtOnce = 256
+
+// currentSettingsOf is like currentSettings for several queues. It omits those that are deleted.
+func currentSettingsOf(m Meta, queues []queue.ID, pacer *wait.Pacer) []queue.Revise {
+	list := make([]queue.Revise, 0, len(queues))
+	for _, id := range queues {
+		pacer.Step()
+		if c, defined := currentSettings(m, id); defined {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
 // configureCurrent refreshes the definitions with a read barrier, then configures the queues. Revisions alone do not keep stale settings
 // out. Suppose that a policy was set and then removed, and neither change reached the group. A node that has seen only the first change
 // would send the removed policy, and the group would accept it as the newest revision.
@@ -67,14 +83,17 @@ func (r *reconciler) configureCurrent(ctx context.Context, queues []queue.ID) er
 	if err := r.meta.Current(ctx); err != nil {
 		return err
 	}
-	return forEach(slices.Values(queues), func(id queue.ID) error {
-		c, defined := currentSettings(r.meta, id)
-		if !defined || r.hasSettings(c) {
-			return nil
+	var pacer wait.Pacer
+	for part := range slices.Chunk(queues, reviseAtOnce) {
+		list := slices.DeleteFunc(currentSettingsOf(r.meta, part, &pacer), r.hasSettings)
+		for i := range list {
+			list[i].Revision = max(list[i].Revision, floors[list[i].Queue])
 		}
-		c.Revision = max(c.Revision, floors[id])
-		return r.engine.Revise(ctx, c)
-	})
+		if err := r.engine.ReviseAll(ctx, list); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *reconciler) withoutAnnouncedDeletions(queues []queue.ID) (left []queue.ID) {

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // view reads this node's copy of the definitions.
@@ -142,6 +143,9 @@ func (c *Config) awaitLease(ctx context.Context, received time.Time, await func(
 func (c *Client) awaitVisible(ctx context.Context) error {
 	if err := c.RequireLease(ctx); err != nil {
 		return err
+	}
+	if lease, ok := c.cfg.Lease.(optional.VHostLease); ok { // a client reads only its own vhost
+		return unavailable(lease.AwaitVisibleIn(ctx, c.Info.VHost))
 	}
 	return unavailable(c.cfg.Lease.AwaitVisible(ctx))
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -48,6 +49,8 @@ type Lease struct {
 	unreachable time.Duration // time spent on failed requests since the meta leader last responded
 	changed     chan struct{} // closed and replaced when the lease is extended or the node goes offline
 }
+
+var _ optional.VHostLease = (*Lease)(nil)
 
 func newLease(visible func(ctx context.Context, vhost string) error) *Lease {
 	return &Lease{origin: time.Now(), visible: visible, wake: make(chan struct{}, 1), changed: make(chan struct{})}

@@ -43,3 +43,8 @@ type Resumer[Sink any] interface {
 	// Resume is like Receive, for a sender that is a Resumer too.
 	Resume(term uint64) Sink
 }
+
+// VHostLease is an optional part of a core.Lease. Without it, a read also waits for the changes of other virtual hosts.
+type VHostLease interface {
+	AwaitVisibleIn(ctx context.Context, vhost string) error
+}
