@@ -49,5 +49,5 @@ func TestABackupOfUnreplicatedMessagesIsMarkedAndHasOnlyMessages(t *testing.T) {
 		t.Errorf("marked: %t, queues: %+v, totals: %+v", marked, s.Queues, s.Totals)
 	}
 	refusal = fmt.Errorf("%w: not fenced", standby.ErrConflict)
-	w.steps([]step{{"GET " + backupPath + "?unreplicated=true", 409, "not fenced"}, {"GET " + backupPath + "?unreplicated=1", 400, "true or false"}})
+	w.steps([]step{{"GET " + backupPath + "?unreplicated=true", 409, "not fenced"}, {"GET " + backupPath + "?unreplicated=yes", 400, "true or false"}})
 }

@@ -100,3 +100,36 @@ func FuzzPathsNeverPanic(f *testing.F) {
 	g := newWorld(f).server.gate
 	f.Fuzz(func(_ *testing.T, path string) { g.AllowedMethods(&http.Request{URL: &url.URL{RawPath: path}}) })
 }
+
+func TestNoReadTakesAnInvalidBooleanForFalse(t *testing.T) {
+	w := newWorld(t)
+	variable := regexp.MustCompile(`\{\w+\}`)
+	for _, r := range w.server.gate.Endpoints() {
+		for name := range strings.FieldsSeq(r.Query) {
+			if r.Method == http.MethodGet && api.QueryParameters[name].Kind == "boolean" {
+				w.steps([]step{{"GET " + variable.ReplaceAllString(r.Pattern, "x") + "?" + name + "=yes", 400, "must be true or false"}})
+			}
+		}
+	}
+}
+
+func TestReadsAcceptEverySpellingOfABoolean(t *testing.T) {
+	w := newWorld(t)
+	declare(t, w, "a")
+	declare(t, w, "b")
+	w.clients = []Connection{{Name: "a"}, {Name: "b"}}
+	w.steps([]step{{"PUT /api/vhosts/a", 201, ""}, {"PUT /api/vhosts/b", 201, ""}})
+	for _, list := range []string{"queues", "connections", "vhosts"} {
+		request := "GET /api/" + list + "?columns=name&page=1&"
+		for _, yes := range []string{"true", "True", "TRUE", "1"} {
+			w.steps([]step{{request + "name=a|b&use_regex=" + yes + "&sort_reverse=" + yes, 200, `[{"name":"b"},{"name":"a"}]`}})
+		}
+		for _, no := range []string{"false", "False", "0", ""} {
+			w.steps([]step{{request + "name=a|b&use_regex=" + no, 200, `"items":[]`}})
+		}
+	}
+	w.steps([]step{
+		{"GET /api/overview?disable_stats=True", 200, `"disable_stats":true`},
+		{"GET /api/whoami?sort_reverse=null", 200, `"name"`}, // the route does not read it
+	})
+}

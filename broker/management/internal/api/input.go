@@ -77,6 +77,13 @@ func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 // because RabbitMQ's tools send them. The exception is the route that lists a queue's messages, which rejects unknown ones. Operators use
 // it to see what a filtered deletion would remove, and an ignored, misspelled filter would show the wrong messages.
 func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
+	if QueryParameters[name].Kind == "boolean" && value != "" && slices.Contains(strings.Fields(x.Query), name) {
+		is, err := strconv.ParseBool(value)
+		if err != nil {
+			return "", fmt.Sprintf("the query parameter %q must be true or false", name)
+		}
+		return strconv.FormatBool(is), ""
+	}
 	if (x.Method == get && x.Query != Browsing) || x.Tag == LoggingIn || slices.Contains(harmlessParameters, name) {
 		return value, ""
 	}
@@ -86,12 +93,6 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 		return "", fmt.Sprintf("unknown query parameter %q; this route takes %s", name, cmp.Or(strings.Join(known, ", "), "none"))
 	case value == "" && x.Method != get:
 		return "", fmt.Sprintf("the query parameter %q must not be empty; give a value or omit it", name)
-	case QueryParameters[name].Kind == "boolean":
-		is, err := strconv.ParseBool(value)
-		if err != nil {
-			return "", fmt.Sprintf("the query parameter %q must be true or false", name)
-		}
-		return strconv.FormatBool(is), ""
 	}
 	return value, ""
 }
