@@ -53,11 +53,11 @@ func (s *healthAPI) routes() []api.Route {
 		},
 		{
 			Match: "GET /api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}", Tag: api.Management, VHost: api.AnyVHost,
-			Handler: s.leaderless, Response: status{},
+			MustExist: true, Handler: s.leaderless, Response: status{},
 		},
 		{
 			Match: "GET /api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}",
-			Tag:   api.Management, VHost: api.AnyVHost, Handler: s.leaderless, Response: status{},
+			Tag:   api.Management, VHost: api.AnyVHost, MustExist: true, Handler: s.leaderless, Response: status{},
 		},
 	}
 }

@@ -104,6 +104,7 @@ func TestQuorumHealthChecks(t *testing.T) {
 		{"GET " + critical, 503, `{"readable_name":"rabbitmq_metadata","name":"rabbitmq_metadata","virtual_host":"(not applicable)","type":"process"}`},
 		{"GET " + leaders + "all-vhosts/", 503, `{` + queue + `],"reason":"Detected quorum queues without an elected leader","status":"failed"}`},
 		{"GET " + leaders + "vhost/%2F/pattern/%5Ea", 503, queue},
+		{"PUT /api/vhosts/other", 201, ""},
 		{"GET " + leaders + "vhost/other/pattern/%5Ea", 200, ok},
 		{"GET " + leaders + "all-vhosts/pattern/%5Eb", 200, ok},
 		{"GET " + leaders + "all-vhosts/pattern/%28", 400, `"error":"bad_request"`},

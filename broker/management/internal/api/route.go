@@ -97,7 +97,11 @@ func (e *Endpoint) validate() error {
 // revealsVHost reports whether the route's responses show a caller without access whether the virtual host in the path exists. MustExist does
 // not show it if the path names another object, because a 404 could be about either.
 func (x *Route) revealsVHost(p Params) bool {
-	return x.VHost == VHostAccess || x.VHost == VHostOrMonitor || (x.MustExist && len(p) == 1)
+	objects := len(p)
+	if _, filters := p["pattern"]; filters {
+		objects--
+	}
+	return x.VHost == VHostAccess || x.VHost == VHostOrMonitor || (x.MustExist && objects == 1)
 }
 
 // refusal returns the code and the reason why an authenticated caller may not use the route, or "". A nonexistent virtual host is not a

@@ -49,12 +49,12 @@ func (s *API) Routes() []api.Route {
 			Cost: api.Total, Handler: api.ListOf(s.links), Query: api.Listing, Response: []linkJSON{},
 		},
 		{
-			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
+			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
 			Cost: api.Total, Handler: api.ListOf(s.federationLinks), Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{
 			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
-			Cost: api.Total, Handler: s.listDownFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
+			MustExist: true, Cost: api.Total, Handler: s.listDownFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{Match: "DELETE /api/warren/links/{vhost}/{kind}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartLink},
 		{
