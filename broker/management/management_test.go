@@ -308,7 +308,7 @@ func TestVHosts(t *testing.T) {
 		{`PUT /api/vhosts/a%2Fb {"description":"d","tags":"x, y","default_queue_type":"quorum"}`, 204, ""},
 		{"GET /api/vhosts/a%2Fb", 200, `{"name":"a/b","description":"d","tags":["x","y"],"default_queue_type":"quorum",` +
 			`"metadata":{"description":"d","tags":["x","y"],"default_queue_type":"quorum"},"protected_from_deletion":false,"tracing":false,` +
-			`"cluster_state":{"n1":"running","n2":"running"},"messages":0,`},
+			`"cluster_state":{"n1":"running","n2":"nodedown"},"messages":0,`},
 		{`PUT /api/vhosts/v {"default_queue_type":"none"}`, 400, `{"error":"bad_request","reason":"none is not a valid queue type"}`},
 		{`PUT /api/vhosts/a%2Fb {"tracing":true}`, 204, ""},
 		{`PUT /api/vhosts/v {`, 400, `{"error":"bad_request","reason":"not_json"}`},

@@ -186,8 +186,9 @@ type totals struct {
 	Consumers   int
 	Sizes       stats.SizeTally
 
-	counterGaps, lengthGaps stats.Figures // see observe.Missing
-	lacksBacklog            bool          // a node did not report VHost.Backlog
+	counterGaps, lengthGaps stats.Figures   // see observe.Missing
+	lacksBacklog            bool            // a node did not report VHost.Backlog
+	responded               map[string]bool // by node
 }
 
 // noVHosts selects no virtual host, because none has the empty name.
@@ -196,10 +197,11 @@ var noVHosts = []string{""}
 // clusterTotals sums the statistics of all nodes. It sets the request's kind.
 func clusterTotals(ctx context.Context, peers nodequery.Client, request nodequery.Request) totals {
 	request.Kind = nodequery.Totals
-	sum := totals{VHosts: make(map[string]*observe.VHost)}
+	sum := totals{VHosts: make(map[string]*observe.VHost), responded: make(map[string]bool)}
 	var reports []observe.Coverage
 	for _, a := range peers.Query(ctx, request) {
 		t := &a.Totals
+		sum.responded[a.Node] = true
 		reports = append(reports, t.Coverage)
 		sum.Churn.Add(&t.Churn)
 		sum.Connections += t.Connections

@@ -70,3 +70,10 @@ func (w *world) record(request string) *httptest.ResponseRecorder {
 	w.server.Operator().ServeHTTP(got, httptest.NewRequest(method, path, strings.NewReader(body)))
 	return got
 }
+
+func TestAVHostDoesNotRunOnANodeThatDoesNotRespond(t *testing.T) {
+	w := newWorld(t)
+	for _, path := range []string{"/api/vhosts", "/api/vhosts?disable_stats=true", "/api/vhosts?page=1", "/api/vhosts/%2F"} {
+		w.steps([]step{{"GET " + path, 200, `"cluster_state":{"n1":"running","n2":"nodedown"}`}})
+	}
+}

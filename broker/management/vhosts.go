@@ -88,13 +88,28 @@ type vhostActivity struct {
 	MessageStats  statsMap `json:"message_stats"`
 }
 
-// addActivity fills in the statistics of virtual hosts, summed over all nodes.
+// addClusterState fills in where virtual hosts run. A virtual host has no process of its own, so it runs on every node that responds.
+func (s *vhostAPI) addClusterState(list []*vhostJSON, responded map[string]bool) {
+	state := make(map[string]string)
+	for _, name := range s.nodes.Names() {
+		state[name] = "nodedown"
+		if responded[name] {
+			state[name] = "running"
+		}
+	}
+	for _, j := range list {
+		j.ClusterState = state
+	}
+}
+
+// addActivity fills in the cluster state of virtual hosts, and their statistics, summed over all nodes.
 func (s *vhostAPI) addActivity(ctx context.Context, list []*vhostJSON, sampling stats.Ranges) {
 	request := nodequery.Request{Ranges: sampling}
 	for _, j := range list {
 		request.VHosts = append(request.VHosts, j.Name)
 	}
 	all := clusterTotals(ctx, s.peers, request)
+	s.addClusterState(list, all.responded)
 	for i := range list {
 		v := all.of([]string{list[i].Name})
 		data := statsOf(stats.VHostSchema, &v.Activity, &sampling, stats.Data)
@@ -126,14 +141,10 @@ func (s *vhostAPI) showVHost(v *topology.VHost) vhostJSON {
 	if m.DefaultQueueType == "" {
 		m.DefaultQueueType = "classic"
 	}
-	j := vhostJSON{
+	return vhostJSON{
 		Name: v.Name, Description: m.Description, Tags: m.Tags, DefaultQueueType: m.DefaultQueueType,
-		Metadata: m, Protected: v.Protected, Tracing: s.traces(v.Name), ClusterState: make(map[string]string),
+		Metadata: m, Protected: v.Protected, Tracing: s.traces(v.Name),
 	}
-	for _, name := range s.nodes.Names() {
-		j.ClusterState[name] = "running" // a virtual host has no process that could be down
-	}
-	return j
 }
 
 func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Params) error {
@@ -151,6 +162,8 @@ func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Para
 		}
 		if r.URL.Query().Get("disable_stats") != "true" {
 			s.addActivity(ctx, existing, sampling)
+		} else {
+			s.addClusterState(existing, s.peers.Responding(ctx))
 		}
 		return list, nil
 	}
