@@ -3,6 +3,7 @@ package core
 import (
 	"crypto/tls"
 	"fmt"
+	"iter"
 	"maps"
 	"net"
 	"slices"
@@ -335,6 +336,22 @@ func (l Listing) StreamConnections() (list []StreamConnectionInfo) {
 	}
 	slices.SortFunc(list, func(a, b StreamConnectionInfo) int { return strings.Compare(a.Name, b.Name) })
 	return list
+}
+
+// Streams visits the same connections as StreamConnections, in no particular order. It leaves out their state and statistics.
+func (l Listing) Streams() iter.Seq[StreamConnectionInfo] {
+	return func(yield func(StreamConnectionInfo) bool) {
+		for _, c := range l.clientsOfQueues() {
+			conn, ok := c.conn.(StreamLister)
+			if !ok {
+				continue
+			}
+			publishers, subscriptions := conn.Streams()
+			if !yield(StreamConnectionInfo{*c.infoWithProperties(), publishers, subscriptions}) {
+				return
+			}
+		}
+	}
 }
 
 // clientsOfQueues is like clients, but applies Queues to publishers and consumers.

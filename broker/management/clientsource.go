@@ -2,8 +2,6 @@ package management
 
 import (
 	"cmp"
-	"context"
-	"fmt"
 	"iter"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -56,23 +54,6 @@ type clientSource struct {
 	ranges *stats.Ranges
 	// notable allows leaving out the channels and consumers that the stuck report does not list.
 	notable bool
-}
-
-// respond serves a step of a listing.
-func (s clientSource) respond(ctx context.Context, req *nodequery.Request, memory api.Memory) ([][]byte, error) {
-	kind := req.Kind
-	if kind == clientlist.Describe {
-		kind = nodequery.Kind(req.Name)
-	}
-	switch kind {
-	case nodequery.Connections:
-		return connectionKind.Respond(ctx, req, s.connections, memory)
-	case nodequery.Channels:
-		return channelKind.Respond(ctx, req, s.channels, memory)
-	case nodequery.Consumers:
-		return consumerKind.Respond(ctx, req, s.consumers, memory)
-	}
-	return nil, fmt.Errorf("unknown kind of object %q", kind)
 }
 
 func clientOf(i *core.Info) clientlist.Client {

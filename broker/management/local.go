@@ -2,6 +2,7 @@ package management
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
@@ -54,14 +55,19 @@ func (s *Server) Answer(ctx context.Context, request []byte) []byte {
 func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list [][]byte, ok bool) {
 	local := s.cfg.Local
 	switch req.Kind {
-	case nodequery.Connections, nodequery.Channels, nodequery.Consumers, clientlist.Describe:
-		return s.localClients(ctx, req)
+	case nodequery.Connections, nodequery.Channels, nodequery.Consumers, nodequery.StreamClients, nodequery.Audit, clientlist.Describe:
+		if req.Value == "" {
+			return s.localUnselected(ctx, req), true
+		}
+		list, err := s.localSelection(ctx, req)
+		if err != nil && ctx.Err() == nil {
+			s.cfg.Logger.Warn("cannot list this node's objects", "request", req.Kind, "error", err)
+		}
+		return list, err == nil
 	case nodequery.Owners:
 		list = api.Objects(s.cfg.Logger, local.Owners(req.Owners))
 	case nodequery.Sessions:
 		list = api.Objects(s.cfg.Logger, local.Sessions(req.Name))
-	case nodequery.StreamClients:
-		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localClients(s.cfg.Nodes.Self(), local, req))
 	case nodequery.StreamLags:
 		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localLags(req))
 	case nodequery.StreamLagReports:
@@ -74,8 +80,6 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		list = api.Objects(s.cfg.Logger, []LocalView{local.Sight()})
 	case nodequery.Workers:
 		list = api.Objects(s.cfg.Logger, s.links.LocalReports())
-	case nodequery.Audit:
-		list = s.audit.Lines()
 	case nodequery.Log:
 		list = api.Objects(s.cfg.Logger, []logJSON{s.nodeAPI.localLog(req.After, req.Lines)})
 	case nodequery.Stuck:
@@ -107,24 +111,44 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 	return list, true
 }
 
-// localClients serves a listing of connections, channels or consumers.
-func (s *Server) localClients(ctx context.Context, req *nodequery.Request) (list [][]byte, ok bool) {
-	local, second, logger := s.cfg.Local, int64(0), s.cfg.Logger
-	if req.Kind != nodequery.Consumers { // they have no samples
-		second = s.cfg.Observer.Second(ctx)
+// localSelection serves a step of a listing; see package clientlist.
+func (s *Server) localSelection(ctx context.Context, req *nodequery.Request) ([][]byte, error) {
+	kind, memory := req.Kind, s.gate.Memory
+	if kind == clientlist.Describe {
+		kind = nodequery.Kind(req.Name)
 	}
-	switch selects := req.Value != ""; { // release 0.4.0 and earlier send no selection
-	case selects:
-		source := clientSource{node: s.cfg.Nodes.Self(), defs: s.gate.Defs, local: local, second: second, ranges: &req.Ranges}
-		list, err := source.respond(ctx, req, s.gate.Memory)
-		if err != nil && ctx.Err() == nil {
-			logger.Warn("cannot list this node's clients", "error", err)
-		}
-		return list, err == nil
-	case req.Kind == nodequery.Connections:
-		return api.Objects(logger, local.Connections(req.Name, second, &req.Ranges)), true
-	case req.Kind == nodequery.Channels:
-		return api.Objects(logger, local.Channels(req.Name, second, &req.Ranges)), true
+	source := clientSource{node: s.cfg.Nodes.Self(), defs: s.gate.Defs, local: s.cfg.Local, ranges: &req.Ranges}
+	switch kind {
+	case nodequery.Connections:
+		source.second = s.cfg.Observer.Second(ctx)
+		return connectionKind.Respond(ctx, req, source.connections, memory)
+	case nodequery.Channels:
+		source.second = s.cfg.Observer.Second(ctx)
+		return channelKind.Respond(ctx, req, source.channels, memory)
+	case nodequery.Consumers:
+		return consumerKind.Respond(ctx, req, source.consumers, memory)
+	case nodequery.StreamClients:
+		return s.cfg.Streams.localClients(source.node, source.local).Respond(ctx, req, memory)
+	case nodequery.Audit:
+		return s.audit.Respond(ctx, req)
 	}
-	return api.Objects(logger, local.Consumers(req.Name)), true
+	return nil, fmt.Errorf("unknown kind of object %q", kind)
+}
+
+// localUnselected serves the same kinds as localSelection if the request has no selection, as in release 0.4.0 and earlier.
+func (s *Server) localUnselected(ctx context.Context, req *nodequery.Request) [][]byte {
+	local, logger := s.cfg.Local, s.cfg.Logger
+	switch req.Kind {
+	case nodequery.Connections:
+		return api.Objects(logger, local.Connections(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
+	case nodequery.Channels:
+		return api.Objects(logger, local.Channels(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
+	case nodequery.Consumers:
+		return api.Objects(logger, local.Consumers(req.Name))
+	case nodequery.StreamClients:
+		return api.Objects(logger, s.cfg.Streams.localClients(s.cfg.Nodes.Self(), local).Reports(req))
+	case nodequery.Audit:
+		return s.audit.Lines()
+	}
+	return nil
 }

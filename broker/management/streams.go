@@ -2,6 +2,7 @@ package management
 
 import (
 	"context"
+	"iter"
 	"net/http"
 	"slices"
 
@@ -9,10 +10,12 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/internal/streams"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // streamProtocol is the Protocol of a stream connection.
@@ -44,7 +47,9 @@ func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []
 	defs, audit, peers, connections := clients.defs, clients.audit, clients.peers, streamConnectionAPI{clients}
 	return slices.Concat(
 		connections.routes(),
-		(&streams.Clients{Defs: defs, Peers: peers, Tracking: s.Tracking, CheckConnection: connections.check}).Routes(),
+		(&streams.Clients{
+			Defs: defs, Peers: peers, Memory: clients.memory, Tracking: s.Tracking, Visible: visibleClients, CheckConnection: connections.check,
+		}).Routes(),
 		(&streams.SuperStreams{Defs: defs, Operations: operations, MaxPartitions: s.MaxPartitions}).Routes(),
 		(&streams.Groups{Defs: defs, Audit: audit, Peers: peers, Groups: s.Groups}).Routes(),
 		(&streams.Offsets{Defs: defs, Audit: audit, Peers: peers, Tracking: s.Tracking}).Routes(),
@@ -52,27 +57,35 @@ func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []
 	)
 }
 
-// localClients responds to nodequery.StreamClients.
-func (s *Streams) localClients(node string, local Local, req *nodequery.Request) (list []streams.Report) {
-	if s.Tracking == nil {
-		return nil
+// localClients returns the responder to nodequery.StreamClients.
+func (s *Streams) localClients(node string, local Local) streams.LocalClients {
+	connections := func(scope *clientlist.Scope) iter.Seq[core.StreamConnectionInfo] {
+		if listing, ok := (clientSource{local: local}).listing(scope); ok {
+			return paced(listing.Streams())
+		}
+		if s.Tracking == nil {
+			return slices.Values([]core.StreamConnectionInfo{})
+		}
+		return slices.Values(s.Connections(onlyConnection(scope)))
 	}
-	var all []core.StreamConnectionInfo
-	if lister, ok := local.(ClientLister); ok && len(req.Queues) > 0 {
-		listing := lister.Listing()
-		listing.Queues = req.Queues
-		all = listing.StreamConnections()
-	} else {
-		all = s.Connections(req.Name)
+	identify := func(i *core.Info) streams.Connection {
+		c := streams.Connection{Name: i.Name, UserProvidedName: i.ClientName(), User: i.User, Node: node}
+		c.PeerHost, c.PeerPort = hostPort(i.Peer)
+		return c
 	}
-	for _, i := range all {
-		if len(req.VHosts) == 0 || slices.Contains(req.VHosts, i.VHost) {
-			c := streams.Connection{Name: i.Name, UserProvidedName: i.ClientName(), User: i.User, Node: node}
-			c.PeerHost, c.PeerPort = hostPort(i.Peer)
-			list = append(list, streams.Describe(c, &i))
+	return streams.LocalClients{Connections: connections, Identify: identify}
+}
+
+// paced lets other goroutines run during a long iteration.
+func paced[T any](all iter.Seq[T]) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		var pacer wait.Pacer
+		for one := range all {
+			if pacer.Step(); !yield(one) {
+				return
+			}
 		}
 	}
-	return list
 }
 
 // localLags responds to nodequery.StreamLags.

@@ -218,3 +218,11 @@ func TestLocalAndRemoteBytesAreOmittedUnlessKnown(t *testing.T) {
 		w.steps([]step{{"GET /api/queues/%2F/s" + columns, 200, want}, {"GET /api/queues" + columns, 200, want}})
 	}
 }
+
+func TestAGroupIsListedEvenIfItsNameIsNotUTF8(t *testing.T) {
+	w := newWorld(t)
+	w.addStream("/", "s", "u", "c", "g\xff")
+	for _, path := range []string{"groups", "s/groups"} {
+		w.steps([]step{{"GET /api/warren/streams/%2F/" + path, 200, `"connection_name":"c"`}})
+	}
+}

@@ -31,7 +31,7 @@ func (s *Server) wire() error {
 
 	s.gate = newGate(cfg, defs)
 	s.audit = &auditlog.Log{
-		Defs: defs, Peers: peers, Nodes: cfg.Nodes, Logger: cfg.Logger,
+		Defs: defs, Peers: peers, Nodes: cfg.Nodes, Memory: s.gate.Memory, Logger: cfg.Logger,
 		ClientLogger: cfg.Logger.With("category", "definitions"),
 	}
 	operations := &auditlog.Operations{Defs: defs, Audit: s.audit, QueueAdmin: cfg.Queues, Core: rules}

@@ -34,8 +34,6 @@ type recipe struct {
 	prepare func(*site)
 	// refused is the status of a route that cannot succeed on this site. Only the way to its refusal is measured.
 	refused int
-	// collects marks a list that is paged only after all nodes have described their objects.
-	collects bool
 	// disruptive routes come last, because they close the background's connections.
 	disruptive bool
 }
@@ -64,7 +62,6 @@ var recipes = []recipe{
 	{match: `^DELETE /api/federation-links/`, names: "id=absent", refused: 404},
 	{match: `^POST /api/warren/restore/messages`, refused: 400},
 
-	{match: `^GET /api/stream/(publishers|consumers)(/\{vhost\})?$|/audit$|/streams/\{vhost\}/groups$`, collects: true},
 	{match: `/maintenance$|/suspension$`, disruptive: true},
 	{match: `/limits/memory$`, body: `{"value":"0.6"}`},
 	{match: `/limits/disk$`, body: `{"value":"1MB"}`},
@@ -287,7 +284,7 @@ func (s *site) routeOperations() []operation {
 				disruptive = append(disruptive, o)
 			case method != http.MethodGet:
 				changes = append(changes, o)
-			case e.Cost == total && e.takes("page") && !x.collects:
+			case e.Cost == total && e.takes("page"):
 				reads = append(reads, o, s.routeOperation(page, x, method, pattern, "page=1&page_size=10", ""))
 			default:
 				reads = append(reads, o)

@@ -44,7 +44,7 @@ const (
 	Diagnosis       Kind = "diagnosis"        // facts for the doctor's report; the parameters are those of Stuck
 	QueuePublishers Kind = "queue publishers" // the publishers to Request.Queues; with a Limit, that many of the busiest of each. Name optionally selects a user
 	QueueConsumers  Kind = "queue consumers"  // the consumers of Request.Queues, with the same Limit
-	StreamClients   Kind = "stream clients"   // stream protocol clients; Request.Name optionally selects a connection, and VHosts their vhosts
+	StreamClients   Kind = "stream clients"   // stream protocol clients; Request.Name optionally selects a connection, VHosts their vhosts, and Command what to return
 	StreamLags      Kind = "stream lags"      // the named consumers of Request.Queues[0]
 
 	StreamLagReports Kind = "stream lag reports" // for each of Request.Queues, the Limit named consumers with the largest lag; 0 means all

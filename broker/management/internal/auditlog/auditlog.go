@@ -2,16 +2,11 @@
 package auditlog
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -20,7 +15,6 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
-	"github.com/warrenmq/warren/broker/tail"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -29,6 +23,7 @@ type Log struct {
 	Defs         api.Catalog
 	Peers        nodequery.Client
 	Nodes        api.NodeSet
+	Memory       api.Memory
 	Logger       *slog.Logger
 	ClientLogger *slog.Logger // logger for changes made by messaging clients
 
@@ -62,32 +57,6 @@ type AuditLine struct {
 	Client  bool                `json:"client"` // a messaging client made the change
 
 	bytes int // size of Details
-}
-
-// recentEvents holds this node's latest audit events as JSON.
-type recentEvents struct {
-	mu    sync.Mutex
-	lines tail.Lines
-}
-
-func (l *recentEvents) add(line AuditLine) {
-	text, _ := json.Marshal(&line) // cannot fail for this type
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.lines.Add(text)
-	if l.lines.Len() > MaxEvents {
-		l.lines.Forget()
-	}
-}
-
-func (l *recentEvents) all() [][]byte {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	all := l.lines.Newest(MaxEvents)
-	for i, line := range all {
-		all[i] = bytes.Clone(line)
-	}
-	return all
 }
 
 // Record writes an audit event for a change made by request r. The attributes must not contain secrets.
@@ -135,41 +104,6 @@ func (s *Log) line(log *slog.Logger, who, from, what string, attrs []any) AuditL
 	return l
 }
 
-// has reports whether the audit line contains text. If only some entries of l.Changes contain it, has removes the others.
-func (l *AuditLine) has(text string) bool {
-	if strings.Contains(l.Who, text) || strings.Contains(l.From, text) || strings.Contains(l.What, text) {
-		return true
-	}
-	lacks := func(details map[string]string) bool {
-		for key, value := range details {
-			if strings.Contains(key+"="+value, text) {
-				return false
-			}
-		}
-		return true
-	}
-	l.Changes = slices.DeleteFunc(l.Changes, lacks)
-	return len(l.Changes) > 0 || !lacks(l.Details)
-}
-
-// listAudit serves the audit events of all nodes, newest first, filtered by the "text" parameter. It returns up to MaxEvents operator
-// events and up to MaxEvents client events.
-func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	text := r.URL.Query().Get("text")
-	list := []AuditLine{}
-	for _, l := range nodequery.Collect[AuditLine](r.Context(), s.Peers, nodequery.Request{Kind: nodequery.Audit}) {
-		if l.has(text) {
-			list = append(list, l)
-		}
-	}
-	slices.SortStableFunc(list, func(a, b AuditLine) int { return cmp.Compare(b.At, a.At) })
-	kept := make(map[bool]int)
-	return api.ReplyList(w, r, slices.DeleteFunc(list, func(l AuditLine) bool {
-		kept[l.Client]++
-		return kept[l.Client] > MaxEvents
-	}))
-}
-
 // Apply applies a command to the definitions. The change may be stored even if Apply returns an error, for example if a queue was created
 // but is not ready yet.
 func (s *Log) Apply(r *http.Request, c topology.Command) (topology.Result, error) {
@@ -197,6 +131,3 @@ func (s *Log) RecordClient(i *core.Info, c topology.Change) {
 	line.Client = true
 	s.byClients.add(line)
 }
-
-// Lines returns this node's recent audit events as JSON.
-func (s *Log) Lines() [][]byte { return append(s.changes.all(), s.byClients.all()...) }

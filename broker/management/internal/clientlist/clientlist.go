@@ -1,4 +1,5 @@
-// Package clientlist lists the connections, channels or consumers of all nodes without collecting them in one place.
+// Package clientlist lists objects that only one node knows of, without collecting them in one place. These are connections, channels,
+// consumers, the publishers and consumers of the stream protocol, and audit events.
 //
 // A listing takes two steps. First, each node selects, filters and sorts its own objects, and returns the keys of those that can be on the
 // requested page. The node that serves the request merges the keys. It then asks for the descriptions, one batch at a time. A node that has
@@ -9,9 +10,11 @@ package clientlist
 
 import (
 	"cmp"
+	"encoding/json"
 	"iter"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/gobcodec"
 	"github.com/warrenmq/warren/broker/management/nodequery"
@@ -23,15 +26,17 @@ const Describe nodequery.Kind = "listed clients"
 
 // Key identifies an object on its node. Lists are sorted by its fields, unless a request names a column.
 type Key struct {
+	At, Number   int64  // audit events only, which are listed newest first
 	VHost, Queue string // consumers only
 	Connection   string
-	Channel      uint16
-	Tag          string // consumers only
+	Channel      uint16 // or the ID of a stream publisher or consumer
+	Tag          string // of a consumer, or the buffer of an audit event
+	Stream       string // stream publishers and consumers only
 }
 
 func (a *Key) compare(b *Key) int {
-	return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Connection, b.Connection),
-		cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.Tag, b.Tag))
+	return cmp.Or(cmp.Compare(b.At, a.At), cmp.Compare(b.Number, a.Number), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue),
+		cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.Tag, b.Tag))
 }
 
 // Item is an object that has not been described yet. It is valid only during the step of the iteration that yields it.
@@ -50,9 +55,13 @@ type Scope struct {
 	Users           []string
 	Connections     []string // sorted
 	Channel         uint16
-	// Queue and QueueID both name the queue whose consumers are selected. VHost must then be set.
+	// Queue and QueueID both name the queue or stream whose clients are selected. VHost must then be set.
 	Queue   string
 	QueueID queue.ID
+	// Text selects the audit events that contain it. The Source must apply it.
+	Text string
+	// Bounds selects nothing. It lets a node sort stream consumers by their lag, and is not sent in the second step.
+	Bounds map[queue.ID]leader.StreamBounds
 }
 
 // Admits reports whether the scope may select objects of a client.
@@ -65,16 +74,21 @@ func (s *Scope) narrow() bool { return len(s.Connections) > 0 || s.QueueID != 0 
 
 func (s *Scope) selects(k *Key, c Client) bool {
 	_, named := slices.BinarySearch(s.Connections, k.Connection)
-	return s.Admits(c) && (named || len(s.Connections) == 0) && (s.Channel == 0 || s.Channel == k.Channel) && (s.Queue == "" || s.Queue == k.Queue)
+	return s.Admits(c) && (named || len(s.Connections) == 0) && (s.Channel == 0 || s.Channel == k.Channel) &&
+		(s.Queue == "" || s.Queue == cmp.Or(k.Queue, k.Stream))
 }
 
 // Source visits this node's objects. It may visit more than the scope selects.
 type Source[T any] func(*Scope) iter.Seq[Item[T]]
 
-// Kind describes connections, channels or consumers.
+// Kind describes the objects of a list.
 type Kind[T any] struct {
-	Query    nodequery.Kind
+	Query nodequery.Kind
+	// Variant tells apart the kinds that share a Query. It is sent as Request.Command.
+	Variant  string
 	Identify func(*T) (Key, Client)
+	// Unpack reads the response of an older node. If it is nil, each element of the response is one object.
+	Unpack func(elements [][]byte) (Source[T], error)
 	// Names returns the texts that the "name" query parameter searches.
 	Names func(*T) []string
 	// NameOf replaces Names if the field "name" is the only such text. Filtering and sorting by name then describe nothing.
@@ -91,6 +105,25 @@ func (k *Kind[T]) Items(list []T) iter.Seq[Item[T]] {
 			}
 		}
 	}
+}
+
+// Decode decodes the elements of a node's response.
+func Decode[T any](elements [][]byte) ([]T, error) {
+	all := make([]T, len(elements))
+	for i, raw := range elements {
+		if err := json.Unmarshal(raw, &all[i]); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func (k *Kind[T]) unpack(elements [][]byte) (Source[T], error) {
+	if k.Unpack != nil {
+		return k.Unpack(elements)
+	}
+	all, err := Decode[T](elements)
+	return func(*Scope) iter.Seq[Item[T]] { return k.Items(all) }, err
 }
 
 // The following types are sent between nodes with gob, so their fields must keep their names and types.

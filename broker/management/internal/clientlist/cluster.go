@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"iter"
 	"math"
 	"net/http"
 	"net/url"
@@ -37,6 +36,30 @@ const rowBytes = 256
 
 // Reply responds with the list, and applies the query parameters of api.Listing.
 func (q Query[T]) Reply(w http.ResponseWriter, r *http.Request) error {
+	return q.withRows(r, func(list []row, page api.PageJSON) error {
+		if r.URL.Query().Get("columns") == "" { // the nodes' JSON is passed on as it is
+			return reply(w, r, api.Rows[row, json.RawMessage]{List: list, Describe: q.describe}, page)
+		}
+		return reply(w, r, api.Rows[row, T]{List: list, Describe: q.decode}, page)
+	})
+}
+
+// ReplyAs is like Query.Reply, but converts each batch of objects with show. A batch has nil for an object that no longer exists.
+func ReplyAs[T, U any](w http.ResponseWriter, r *http.Request, q Query[T], show func(context.Context, []*T) []*U) error {
+	describe := func(ctx context.Context, rows []row) ([]*U, error) {
+		objects, err := q.decode(ctx, rows)
+		if err != nil {
+			return nil, err
+		}
+		return show(ctx, objects), nil
+	}
+	return q.withRows(r, func(list []row, page api.PageJSON) error {
+		return reply(w, r, api.Rows[row, U]{List: list, Describe: describe}, page)
+	})
+}
+
+// withRows calls use with the rows that a request selects. Their memory counts against the budget until use returns.
+func (q Query[T]) withRows(r *http.Request, use func([]row, api.PageJSON) error) error {
 	ctx, params := r.Context(), r.URL.Query()
 	s := selection{Scope: q.Scope, Sort: params.Get("sort"), Reverse: params.Get("sort_reverse") == "true"}
 	paged := params.Get("page") != ""
@@ -71,10 +94,7 @@ func (q Query[T]) Reply(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer account.Close()
-	if params.Get("columns") == "" { // the nodes' JSON is passed on as it is
-		return reply(w, r, api.Rows[row, json.RawMessage]{List: list, Describe: q.describe}, page)
-	}
-	return reply(w, r, api.Rows[row, T]{List: list, Describe: q.decode}, page)
+	return use(list, page)
 }
 
 // reply responds with a page, or with the whole list if page is the zero value.
@@ -130,8 +150,11 @@ func (q Query[T]) Count(ctx context.Context) (int, error) {
 
 // choose is the first step. It returns the sorted rows, and the sums of the nodes' counts.
 func (q Query[T]) choose(ctx context.Context, s *selection) (rows []row, counts part, err error) {
-	request := nodequery.Request{Kind: q.Query, Ranges: q.Ranges, Value: s.encode()}
-	if q.Query == nodequery.Consumers { // Name is the selection that older nodes understand
+	request := nodequery.Request{Kind: q.Query, Command: q.Variant, Ranges: q.Ranges, Value: s.encode()}
+	if q.Scope.VHost != "" { // VHosts and Name are the selections that older nodes understand
+		request.VHosts = []string{q.Scope.VHost}
+	}
+	if q.Query == nodequery.Consumers {
 		request.Name = q.Scope.VHost
 	} else if len(q.Scope.Connections) == 1 {
 		request.Name = q.Scope.Connections[0]
@@ -173,16 +196,14 @@ func (q Query[T]) parse(ctx context.Context, s *selection, elements [][]byte) (p
 
 // chooseAmong does the first step for an older node. It encodes the objects again, so that they have this release's fields.
 func (q Query[T]) chooseAmong(ctx context.Context, s *selection, elements [][]byte) (p part, objects [][]byte, err error) {
-	all := make([]T, len(elements))
-	for i, raw := range elements {
-		if err := json.Unmarshal(raw, &all[i]); err != nil {
-			return p, nil, err
-		}
-	}
-	if p, err = q.Kind.choose(ctx, s, q.Items(all)); err != nil {
+	source, err := q.unpack(elements)
+	if err != nil {
 		return p, nil, err
 	}
-	objects, err = describe(&p, s.Scope, func(*Scope) iter.Seq[Item[T]] { return q.Items(all) })
+	if p, err = q.Kind.choose(ctx, s, source(&s.Scope)); err != nil {
+		return p, nil, err
+	}
+	objects, err = describe(&p, s.Scope, source)
 	return p, objects, err
 }
 
@@ -224,7 +245,9 @@ func (q Query[T]) describe(ctx context.Context, rows []row) ([]*json.RawMessage,
 	if len(s.Keys) == 0 {
 		return objects, nil
 	}
-	for _, response := range q.Peers.Query(ctx, nodequery.Request{Kind: Describe, Name: string(q.Query), Ranges: q.Ranges, Value: s.encode()}) {
+	s.Scope.Bounds = nil
+	request := nodequery.Request{Kind: Describe, Name: string(q.Query), Command: q.Variant, Ranges: q.Ranges, Value: s.encode()}
+	for _, response := range q.Peers.Query(ctx, request) {
 		delete(awaited, response.Node)
 		p, described, err := q.parse(ctx, &s, response.JSON)
 		if err != nil {

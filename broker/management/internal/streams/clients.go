@@ -1,9 +1,7 @@
 package streams
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -12,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -26,7 +25,10 @@ const (
 type Clients struct {
 	Defs     api.Catalog
 	Peers    nodequery.Client
+	Memory   api.Memory
 	Tracking core.StreamTracking
+	// Visible selects the clients that the caller may see in the path's virtual host.
+	Visible func(context.Context, api.Params) clientlist.Scope
 	// CheckConnection fails unless the path names a stream connection that the caller may see.
 	CheckConnection func(*http.Request, api.Params) error
 }
@@ -94,38 +96,6 @@ type Consumer struct {
 	Properties     map[string]string `json:"properties"`
 }
 
-// Report is the response to nodequery.StreamClients for one connection.
-type Report struct {
-	Publishers    []Publisher
-	Subscriptions []subscription
-}
-
-// subscription is a Consumer with the values that are needed to update its lag.
-type subscription struct {
-	Consumer Consumer
-	Queue    queue.ID
-	Next     uint64 // an offset
-}
-
-// Describe returns the report on a connection of this node.
-func Describe(c Connection, i *core.StreamConnectionInfo) (r Report) {
-	for _, p := range i.Publishers {
-		r.Publishers = append(r.Publishers, Publisher{Name{p.Stream, i.VHost}, c, p.ID, p.Reference, p.Published, p.Confirmed, p.Errored})
-	}
-	for _, k := range i.Subscriptions {
-		consumer := Consumer{
-			Stream: Name{k.Stream, i.VHost}, Connection: c, ID: k.ID, Credits: k.Credits, Consumed: k.Consumed, Offset: max(k.Next, 1) - 1,
-			Lag: k.Lag, Active: k.Active, ActivityStatus: ActivityStatus(k.SingleActive, k.Active), Properties: map[string]string{},
-		}
-		maps.Copy(consumer.Properties, k.Properties)
-		if !k.Active { // it gets its position when it is activated
-			consumer.Offset, consumer.Lag = 0, 0
-		}
-		r.Subscriptions = append(r.Subscriptions, subscription{consumer, k.Queue, k.Next})
-	}
-	return r
-}
-
 // ActivityStatus returns RabbitMQ's name for the state of a consumer.
 func ActivityStatus(singleActive, active bool) string {
 	switch {
@@ -137,106 +107,87 @@ func ActivityStatus(singleActive, active bool) string {
 	return "waiting"
 }
 
-// reports queries all nodes about the connection and the virtual host in the path. An absent parameter selects all. If streams
-// are given, a node may leave out the connections that do not use them.
-func reports(ctx context.Context, peers nodequery.Client, p api.Params, streams ...queue.ID) []Report {
-	request := nodequery.Request{Kind: nodequery.StreamClients, Name: p["name"], Queues: streams}
-	if vhost, named := p["vhost"]; named {
-		request.VHosts = []string{vhost}
-	}
-	return nodequery.Collect[Report](ctx, peers, request)
-}
-
-// reportsOfPath checks the connection or the stream that the path names, and returns the reports.
-func (s *Clients) reportsOfPath(r *http.Request, p api.Params) ([]Report, error) {
-	var streams []queue.ID
-	if p["name"] != "" {
-		if err := s.CheckConnection(r, p); err != nil {
-			return nil, err
-		}
-	} else if p["queue"] != "" {
+// scopeOf checks the connection or the stream that the path names, and selects its clients that the caller may see.
+func (s *Clients) scopeOf(r *http.Request, p api.Params) (clientlist.Scope, error) {
+	scope := s.Visible(r.Context(), p)
+	switch {
+	case p["name"] != "":
+		scope.Connections = []string{p["name"]}
+		return scope, s.CheckConnection(r, p)
+	case p["queue"] != "":
 		q, err := s.Defs.FindQueue(p)
-		if err != nil {
-			return nil, err
-		}
-		streams = append(streams, q.ID)
+		scope.Queue, scope.QueueID = q.Name, q.ID
+		return scope, err
 	}
-	return reports(r.Context(), s.Peers, p, streams...), nil
+	return scope, nil
 }
 
 func (s *Clients) listPublishers(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	all, err := s.reportsOfPath(r, p)
+	scope, err := s.scopeOf(r, p)
 	if err != nil {
 		return err
 	}
-	caller, list := api.CallerOf(r.Context()), []Publisher{}
-	for _, report := range all {
-		for _, x := range report.Publishers {
-			if caller.CanSeeUser(x.Connection.User) && (p["queue"] == "" || p["queue"] == x.Stream.Name) {
-				list = append(list, x)
-			}
-		}
-	}
-	slices.SortFunc(list, func(a, b Publisher) int {
-		return cmp.Or(cmp.Compare(a.Connection.Name, b.Connection.Name), cmp.Compare(a.ID, b.ID))
-	})
-	return api.ReplyListBy(w, r, func(x *Publisher) []string {
-		return []string{x.Stream.Name, x.Reference, x.Connection.Name, x.Connection.UserProvidedName}
-	}, list)
+	return clientlist.Query[Publisher]{Kind: publisherKind, Peers: s.Peers, Memory: s.Memory, Scope: scope}.Reply(w, r)
 }
 
 func (s *Clients) listConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	all, err := s.reportsOfPath(r, p)
+	scope, err := s.scopeOf(r, p)
 	if err != nil {
 		return err
 	}
-	var visible []subscription
-	for _, report := range all {
-		for _, k := range report.Subscriptions {
-			selected := p["queue"] == "" || p["queue"] == k.Consumer.Stream.Name
-			if selected && api.CallerOf(r.Context()).CanSeeUser(k.Consumer.Connection.User) {
-				visible = append(visible, k)
+	bounds := make(streamBounds)
+	if r.URL.Query().Get("sort") == "offset_lag" { // the nodes need the end of every stream before they can choose a page
+		var ids []queue.ID
+		for _, u := range usesOf(r.Context(), s.Peers, activeUses, &scope) {
+			ids = append(ids, u.Queue)
+		}
+		bounds.load(r.Context(), s.Tracking, ids)
+		scope.Bounds = bounds
+	}
+	query := clientlist.Query[positionedConsumer]{Kind: consumerKind, Peers: s.Peers, Memory: s.Memory, Scope: scope}
+	return clientlist.ReplyAs(w, r, query, func(ctx context.Context, batch []*positionedConsumer) []*Consumer {
+		var ids []queue.ID
+		for _, k := range batch {
+			if k != nil && k.Active {
+				ids = append(ids, k.Queue)
 			}
 		}
-	}
-	list := s.withCurrentLag(r.Context(), visible)
-	slices.SortFunc(list, func(a, b Consumer) int {
-		return cmp.Or(cmp.Compare(a.Connection.Name, b.Connection.Name), cmp.Compare(a.ID, b.ID))
+		bounds.load(ctx, s.Tracking, ids)
+		list := make([]*Consumer, len(batch))
+		for i, k := range batch {
+			if k != nil {
+				list[i] = new(k.withLag(bounds).Consumer)
+			}
+		}
+		return list
 	})
-	return api.ReplyListBy(w, r, func(x *Consumer) []string {
-		return []string{x.Stream.Name, x.Properties["name"], x.Connection.Name, x.Connection.UserProvidedName}
-	}, list)
 }
 
-// withCurrentLag compares each subscription's position with the end of its stream, because a subscription without credit does not notice
-// new messages. If the stream's leader does not respond, the lag stays as of the subscription's last read.
-func (s *Clients) withCurrentLag(ctx context.Context, subscriptions []subscription) []Consumer {
+// streamBounds has the bounds of streams. They are zero for a stream whose leader has not responded.
+type streamBounds map[queue.ID]leader.StreamBounds
+
+// load adds the streams that b does not have yet.
+func (b streamBounds) load(ctx context.Context, tracking core.StreamTracking, ids []queue.ID) {
 	ctx, cancel := context.WithTimeout(ctx, boundsTimeout)
 	defer cancel()
-	bounds := make(map[queue.ID]*leader.StreamBounds) // zero if unknown
-	slots := make(chan struct{}, maxBoundsQueries)
+	slices.Sort(ids)
+	ids = slices.DeleteFunc(slices.Compact(ids), func(id queue.ID) bool {
+		_, known := b[id]
+		return known
+	})
+	results, slots := make([]leader.StreamBounds, len(ids)), make(chan struct{}, maxBoundsQueries)
 	var queries sync.WaitGroup
-	for _, k := range subscriptions {
-		if bounds[k.Queue] != nil || !k.Consumer.Active || ctx.Err() != nil {
-			continue
-		}
-		result := new(leader.StreamBounds)
-		bounds[k.Queue] = result
+	for i := 0; i < len(ids) && ctx.Err() == nil; i++ {
 		slots <- struct{}{}
 		queries.Go(func() {
 			defer func() { <-slots }()
-			if b, err := s.Tracking.Bounds(ctx, k.Queue); err == nil {
-				*result = b
+			if bounds, err := tracking.Bounds(ctx, ids[i]); err == nil {
+				results[i] = bounds
 			}
 		})
 	}
 	queries.Wait()
-	list := make([]Consumer, len(subscriptions))
-	for i, k := range subscriptions {
-		list[i] = k.Consumer
-		if b := bounds[k.Queue]; b != nil && b.Next > 0 && k.Consumer.Active {
-			list[i].Lag = lagFrom(*b, k.Next+1)
-		}
+	for i, id := range ids {
+		b[id] = results[i]
 	}
-	return list
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -25,8 +26,12 @@ type Groups struct {
 func (s *Groups) Routes() []api.Route {
 	return []api.Route{
 		{
-			Match: "GET /api/warren/streams/{vhost}/groups /api/warren/streams/{vhost}/{queue}/groups", Tag: api.Monitoring, VHost: api.VHostAccess,
-			MustExist: true, Cost: api.Total, Handler: s.list, Query: api.Listing, Response: []Group{},
+			Match: "GET /api/warren/streams/{vhost}/groups", Tag: api.Monitoring, VHost: api.VHostAccess,
+			MustExist: true, Cost: api.Total, Handler: s.listOfVHost, Query: api.Listing, Response: []Group{},
+		},
+		{
+			Match: "GET /api/warren/streams/{vhost}/{queue}/groups", Tag: api.Monitoring, VHost: api.VHostAccess,
+			MustExist: true, Cost: api.Total, Handler: s.listOfStream, Query: api.Listing, Response: []Group{},
 		},
 		{Match: "POST /api/warren/streams/{vhost}/{queue}/groups/{name}/activate", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.activate},
 	}
@@ -49,53 +54,65 @@ type Member struct {
 	Active       bool   `json:"active"`
 }
 
-// streams returns the stream in the path, or else the virtual host's streams that have single active consumers.
-func (s *Groups) streams(ctx context.Context, p api.Params) (map[string]queue.ID, error) {
-	if p["queue"] != "" {
-		q, err := findStream(s.Defs, p)
-		return map[string]queue.ID{q.Name: q.ID}, err
-	}
-	found := make(map[string]queue.ID)
-	for _, report := range reports(ctx, s.Peers, p) {
-		for _, k := range report.Subscriptions {
-			if k.Consumer.ActivityStatus != "up" {
-				found[k.Consumer.Stream.Name] = k.Queue
-			}
-		}
-	}
-	return found, nil
+// listOfVHost selects a page from the names of the groups, which it gets from the nodes of their members. It then queries only the leaders
+// of the streams on that page.
+func (s *Groups) listOfVHost(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	return api.Rows[use, Group]{
+		List:  usesOf(r.Context(), s.Peers, groupUses, &clientlist.Scope{VHost: p["vhost"]}),
+		Names: func(u use) []string { return []string{u.Stream, u.Group} }, Describe: s.describe,
+	}.Reply(w, r)
 }
 
-func (s *Groups) list(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	streams, err := s.streams(r.Context(), p)
+func (s *Groups) describe(ctx context.Context, rows []use) ([]*Group, error) {
+	list, ofStream := make([]*Group, len(rows)), make(map[queue.ID]map[string]*Group)
+	for i, u := range rows {
+		if ofStream[u.Queue] == nil {
+			groups, err := s.groupsOf(ctx, u.Stream, u.Queue)
+			if err != nil {
+				return nil, err
+			}
+			ofStream[u.Queue] = groups
+		}
+		list[i] = ofStream[u.Queue][u.Group]
+	}
+	return list, nil
+}
+
+func (s *Groups) listOfStream(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	q, err := findStream(s.Defs, p)
 	if err != nil {
 		return err
 	}
-	list := []Group{}
-	for _, name := range api.SortedKeys(streams) {
-		members, err := s.Groups.Members(r.Context(), streams[name])
-		if err != nil && !errors.Is(err, leader.ErrNoQueue) { // a stream that has just been deleted has no groups
-			return err
-		}
-		list = append(list, groupsOf(name, members)...)
+	groups, err := s.groupsOf(r.Context(), q.Name, q.ID)
+	if err != nil {
+		return err
 	}
-	return api.ReplyListBy(w, r, func(g *Group) []string { return []string{g.Stream, g.Reference} }, list)
+	return api.Rows[string, Group]{
+		List: api.SortedKeys(groups), Names: func(name string) []string { return []string{q.Name, name} },
+		Describe: api.Each(func(name string) Group { return *groups[name] }),
+	}.Reply(w, r)
 }
 
-func groupsOf(stream string, members []leader.GroupMemberInfo) (list []Group) {
-	byName := make(map[string]Group)
+// groupsOf queries a stream's leader for its groups, and returns them by name.
+func (s *Groups) groupsOf(ctx context.Context, stream string, id queue.ID) (map[string]*Group, error) {
+	members, err := s.Groups.Members(ctx, id)
+	if err != nil && !errors.Is(err, leader.ErrNoQueue) { // a stream that has just been deleted has no groups
+		return nil, err
+	}
+	byName := make(map[string]*Group)
 	for _, m := range members {
-		g := Group{Stream: stream, Reference: m.Group, SuperStream: m.SuperStream, Partition: m.Partition}
-		if m.SuperStream == "" {
+		name := string([]rune(m.Group)) // replaces invalid UTF-8 as JSON does, so that the name equals that of the group's use
+		g := byName[name]
+		if g == nil {
+			g = &Group{Stream: stream, Reference: name}
+			byName[name] = g
+		}
+		if g.SuperStream, g.Partition = m.SuperStream, m.Partition; m.SuperStream == "" {
 			g.Partition = -1
 		}
-		g.Members = append(byName[m.Group].Members, Member{m.Subscription, m.Connection, m.Node, m.Active})
-		byName[m.Group] = g
+		g.Members = append(g.Members, Member{m.Subscription, m.Connection, m.Node, m.Active})
 	}
-	for _, name := range api.SortedKeys(byName) {
-		list = append(list, byName[name])
-	}
-	return list
+	return byName, nil
 }
 
 func (s *Groups) activate(w http.ResponseWriter, r *http.Request, p api.Params) error {
