@@ -33,6 +33,9 @@ type Report struct {
 	OpenFileLimit uint64      `json:"open_file_limit,omitempty"` // 0 unless it has lowered the connection limit
 	OutOfFiles    bool        `json:"out_of_files,omitempty"`
 
+	// FullHTTP has the connection limit of each HTTP service that has reached it. Its keys are "management" and "prometheus".
+	FullHTTP map[string]int `json:"full_http,omitempty"`
+
 	// ClaimedBy has the name and address of a running node of another cluster, which is missing a member with this node's name.
 	ClaimedBy string `json:"claimed_by,omitempty"`
 

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
@@ -21,10 +22,12 @@ type Service struct {
 	Files         tlsfiles.Files // TLS files for the Secure listener
 	Certificates  certs.Holder   // nil without the Secure listener
 	tls           *tls.Config
+	limiter       *atomic.Pointer[limiter] // allocated by Listen, and set by Serve
 }
 
 // Listen opens the plain and TLS listeners immediately, so that a port conflict is reported at startup. It skips an empty address.
 func Listen(listen func(addr string) (net.Listener, error), plain, secure string, files tlsfiles.Files) (s Service, err error) {
+	s.limiter = new(atomic.Pointer[limiter])
 	if plain != "" {
 		s.Plain, err = listen(plain)
 	}
@@ -56,6 +59,17 @@ func (s *Service) Close() (errs error) {
 // Enabled reports whether the service has a listener.
 func (s *Service) Enabled() bool { return s.Plain != nil || s.Secure != nil }
 
+// Connections returns the number of open connections and their limit. Both are 0 until Serve runs on a Service from Listen.
+func (s *Service) Connections() (open, limit int) {
+	if s.limiter == nil || s.limiter.Load() == nil {
+		return 0, 0
+	}
+	l := s.limiter.Load()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.conns), l.max
+}
+
 // HasCertificateFor reports whether the current server certificate is valid for host.
 func (s *Service) HasCertificateFor(host string) bool {
 	if s.tls == nil {
@@ -70,6 +84,9 @@ func (s *Service) HasCertificateFor(host string) bool {
 func (s *Service) Serve(ctx context.Context, server *http.Server, maxConns int, grace time.Duration) (err error) {
 	limiter := newLimiter(maxConns)
 	limiter.install(server)
+	if s.limiter != nil {
+		s.limiter.Store(limiter)
+	}
 	var serving sync.WaitGroup
 	ended := make(chan error, 2)
 	if s.Plain != nil {

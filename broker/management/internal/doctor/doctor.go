@@ -100,7 +100,8 @@ func Diagnose(f *Facts) Report {
 	outcomes, unproven := f.outcomeFindings()
 	outcomes, silenced := f.splitSilenced(append(outcomes, f.leaks()...))
 	unproven, _ = f.splitSilenced(unproven)
-	found := slices.Concat(f.Cluster.findings(), f.fullBudgets(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
+	found := slices.Concat(f.Cluster.findings(), f.Cluster.fullHTTPPorts(), f.fullBudgets(),
+		blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
 	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
 	r.Unknown, r.Notes = append(r.Unknown, shortHistories(unproven)...), append(f.Cluster.notes(), f.Cluster.throttlingNotes()...)

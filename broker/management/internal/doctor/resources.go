@@ -2,6 +2,8 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/internal/health"
@@ -33,6 +35,29 @@ func (c *Cluster) explainByOpenFiles(f *Finding) {
 	if len(nodes) > 0 {
 		f.Remedy += " To raise the node connection limit of " + list(nodes) + ", raise the open file limit (LimitNOFILE or ulimit -n)."
 	}
+}
+
+// fullHTTPPorts reports the HTTP services that are at their connection limit. They are no problem of the health model, because messaging
+// clients are not affected.
+func (c *Cluster) fullHTTPPorts() (found []Finding) {
+	for _, n := range c.Health.Nodes {
+		if n.Report == nil {
+			continue
+		}
+		for _, service := range slices.Sorted(maps.Keys(n.Report.FullHTTP)) {
+			f := Finding{
+				Kind: "http_connection_limit", Severity: Warning, Node: n.Name, Cause: service,
+				Summary:  fmt.Sprintf("The %s port of node %s has reached its limit of %s", service, n.Name, count(n.Report.FullHTTP[service], "connection")),
+				Evidence: []string{"Each new connection closes an idle one. If none is idle, the new one waits, so health checks and scrapes can time out."},
+				Remedy:   "Find the HTTP clients that hold the connections, for example with ss -tn, and make them reuse or close their connections.",
+			}
+			if n.Report.OpenFileLimit > 0 {
+				f.Remedy += " An open file limit below 8,000 can also lower this limit. " + openFilesRemedy
+			}
+			found = append(found, f)
+		}
+	}
+	return found
 }
 
 func throttling(t *health.Throttling) string {

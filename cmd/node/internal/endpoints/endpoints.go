@@ -207,6 +207,17 @@ func (e *Set) Listeners() (list []management.Listener) {
 	return list
 }
 
+// FullHTTP returns the connection limit of each HTTP service that has reached it.
+func (e *Set) FullHTTP() map[string]int {
+	full := make(map[string]int)
+	for name, s := range map[string]*httpserver.Service{"management": &e.Management, "prometheus": &e.Metrics} {
+		if open, limit := s.Connections(); limit > 0 && open >= limit {
+			full[name] = limit
+		}
+	}
+	return full
+}
+
 // socketOptions returns a listener's socket options, using RabbitMQ's option names. It omits options left at the kernel's default.
 func socketOptions(protocol string, port int, s listener.SocketOptions) any {
 	options := map[string]any{"nodelay": true, "keepalive": true} // Go enables both options on accepted sockets

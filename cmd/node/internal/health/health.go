@@ -106,6 +106,7 @@ func (c *Checker) FullReport() model.Report {
 	}
 	r.Links, r.OtherSecret = c.cfg.Links.report(slices.DeleteFunc(ids, c.cfg.Meta.Replaced)), c.cfg.Links.Members.OtherSecret()
 	r.Throttling, r.OutOfFiles, r.GoneAddresses = c.cfg.Throttling(), outOfFiles(), c.cfg.GoneAddresses()
+	r.FullHTTP = c.cfg.Endpoints.FullHTTP()
 	return r
 }
 
