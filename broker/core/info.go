@@ -321,12 +321,12 @@ func (b *Broker) StreamConnections(name string) []StreamConnectionInfo {
 	if name != "" {
 		l.Names = []string{name}
 	}
-	return l.StreamConnections()
+	return l.streamConnections()
 }
 
-// StreamConnections returns the selected connections of the stream protocol, sorted by name. If Queues is set, it returns only those with a
+// streamConnections returns the selected connections of the stream protocol, sorted by name. If Queues is set, it returns only those with a
 // publisher or a subscription for one of these streams.
-func (l Listing) StreamConnections() (list []StreamConnectionInfo) {
+func (l Listing) streamConnections() (list []StreamConnectionInfo) {
 	for _, c := range l.clientsOfQueues() {
 		if conn, ok := c.conn.(StreamLister); ok {
 			i := StreamConnectionInfo{Info: c.describe()}

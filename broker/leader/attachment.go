@@ -327,7 +327,7 @@ func (q *queueRuntime) refusesGet() error {
 // awaitsSettlements reports whether a get or a drain must use afterSettlements. A message group's next message becomes available only
 // when the previous one's ack commits. Without the wait, a get sent right after that ack would miss the next message.
 func (q *queueRuntime) awaitsSettlements() bool {
-	return q.dispatch.Traits().StrictOrder && (q.msgs.Leaving() || len(q.settling) > 0)
+	return q.dispatch.Traits().StrictOrder && (q.msgs.Leaving() || len(q.settling) > 0 || q.applyingPostponed())
 }
 
 // addBrowser starts a browser, or resumes it.

@@ -50,7 +50,7 @@
 // are recovering from a partition. Every message at or below the previous leader's mark is then flagged as redelivered. In an orderly
 // transfer, the old leader first lowers its mark to exclude the messages that it has not delivered.
 //
-// An edge resends its uncommitted settlements, and the leader processes them in one step with the edge's Resume requests. A Span identifies
+// An edge resends its uncommitted settlements, and the leader applies them before it delivers from their queues again. A Span identifies
 // a delivery by sequence number and requeue count. Each logged requeue raises the count, so a repeated settlement has no effect.
 //
 // # Eviction

@@ -385,3 +385,24 @@ func TestOvertakenMessagesAreNotFlaggedAfterMostOfThemExpire(t *testing.T) {
 		g.expect("first deliveries", "2:kept 2:kept")
 	})
 }
+
+func TestGetWaitsForTheLastStepOfPostponedOutcomesOfAMessageGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{GroupKey: queue.GroupByRoutingKey})
+		g.fill(q1, longBacklog, plain("held"))
+		g.end()
+		log, verified := new(stepLog), make(chan struct{})
+		g.start(leader.Config{Log: log, SettingsVerified: verified})
+		g.at, g.out = g.connect("a")
+		g.consume(1, longBacklog)
+		g.publish("last")
+		g.do(settle(1, 1, leader.Reject, 1, longBacklog))
+		g.out.events = nil
+		log.hold(true)
+		close(verified)
+		synctest.Wait()
+		g.do(leader.Get{Sub: 2, Queue: q1})
+		log.hold(false)
+		g.expect("after the last commit", "2:got true last left 0")
+	})
+}

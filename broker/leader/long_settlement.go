@@ -112,6 +112,11 @@ func (l longSettlement) finish() {
 
 // afterSettlements calls f when all settlements that the queue has received so far are committed.
 func (q *queueRuntime) afterSettlements(f func()) {
+	if q.applyingPostponed() {
+		outcomes := q.e.postponed.queues[q]
+		outcomes.then = append(outcomes.then, f)
+		return
+	}
 	if len(q.settling) == 0 {
 		q.e.control.afterCommit(f)
 		return

@@ -21,7 +21,17 @@ const reportPatience = 3 * time.Second
 type postponedOutcomes struct {
 	holder   tracker.Holder
 	list     []outcome
-	applying bool // the settings are current, and the rest of the list waits for another pass
+	applying bool     // the settings are current, and the rest of the list waits for another pass
+	then     []func() // wait for the commit of the last of those passes
+}
+
+// release lets the functions that wait for the outcomes continue.
+func (o *postponedOutcomes) release(q *queueRuntime) {
+	then := o.then
+	o.applying, o.then = false, nil
+	for _, f := range then {
+		q.afterSettlements(f)
+	}
 }
 
 // outcome is a consumer's decision about one delivery.
@@ -113,6 +123,7 @@ func (q *queueRuntime) applyPostponed() (unfinished bool) {
 		return false
 	}
 	if outcomes.applying = q.SettingsCurrent(); !outcomes.applying {
+		outcomes.release(q)
 		return false
 	}
 	q.UnackedChanged()
@@ -131,6 +142,7 @@ func (e *Engine) endPostponement(q *queueRuntime) {
 	if p.queues[q] == nil {
 		return
 	}
+	p.queues[q].release(q)
 	delete(p.queues, q)
 	if len(p.queues) == 0 {
 		p.reported = false

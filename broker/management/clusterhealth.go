@@ -163,7 +163,7 @@ type clusterHealthJSON struct {
 }
 
 func clusterHealth(c *health.Cluster) clusterHealthJSON {
-	r := doctor.Diagnose(&doctor.Facts{Cluster: doctor.Cluster{Health: *c}})
+	r := doctor.Diagnose(&doctor.Facts{Cluster: doctor.Cluster{Health: *c}, OnlyHealth: true})
 	j := clusterHealthJSON{r.Verdict, r.Findings, r.Unknown, make(map[string]string), c.Verdict(), c.Reasons()}
 	for _, n := range c.Nodes {
 		j.NodeStates[n.Name] = map[health.Contact]string{health.NoContact: "down", health.Connected: "unknown", health.Responded: "running"}[n.Contact]

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -101,12 +102,12 @@ func FuzzPathsNeverPanic(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, path string) { g.AllowedMethods(&http.Request{URL: &url.URL{RawPath: path}}) })
 }
 
-func TestNoReadTakesAnInvalidBooleanForFalse(t *testing.T) {
+func TestOnlyRabbitMQsOptionsTakeAnInvalidBooleanForFalse(t *testing.T) {
 	w := newWorld(t)
 	variable := regexp.MustCompile(`\{\w+\}`)
 	for _, r := range w.server.gate.Endpoints() {
 		for name := range strings.FieldsSeq(r.Query) {
-			if r.Method == http.MethodGet && api.QueryParameters[name].Kind == "boolean" {
+			if r.Method == http.MethodGet && api.QueryParameters[name].Kind == "boolean" && !slices.Contains(api.LenientBooleans, name) {
 				w.steps([]step{{"GET " + variable.ReplaceAllString(r.Pattern, "x") + "?" + name + "=yes", 400, "must be true or false"}})
 			}
 		}
@@ -124,7 +125,7 @@ func TestReadsAcceptEverySpellingOfABoolean(t *testing.T) {
 		for _, yes := range []string{"true", "True", "TRUE", "1"} {
 			w.steps([]step{{request + "name=a|b&use_regex=" + yes + "&sort_reverse=" + yes, 200, `[{"name":"b"},{"name":"a"}]`}})
 		}
-		for _, no := range []string{"false", "False", "0", ""} {
+		for _, no := range []string{"false", "False", "0", "", "undefined"} {
 			w.steps([]step{{request + "name=a|b&use_regex=" + no, 200, `"items":[]`}})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/audit"
@@ -152,6 +153,7 @@ func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Para
 	if err != nil {
 		return err
 	}
+	var responding map[string]bool
 	describe := func(ctx context.Context, names []string) ([]*vhostJSON, error) {
 		list, existing := make([]*vhostJSON, len(names)), make([]*vhostJSON, 0, len(names))
 		for i, name := range names {
@@ -160,10 +162,14 @@ func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Para
 				existing = append(existing, list[i])
 			}
 		}
-		if r.URL.Query().Get("disable_stats") != "true" {
+		switch query := r.URL.Query(); {
+		case query.Get("disable_stats") != "true":
 			s.addActivity(ctx, existing, sampling)
-		} else {
-			s.addClusterState(existing, s.peers.Responding(ctx))
+		case query.Get("columns") == "" || strings.Contains(query.Get("columns"), "cluster_state"):
+			if responding == nil {
+				responding = s.peers.Responding(ctx)
+			}
+			s.addClusterState(existing, responding)
 		}
 		return list, nil
 	}

@@ -29,7 +29,7 @@ func (t *Topology) preparePolicy(c Command) bool {
 		return false // Apply returns the error
 	}
 	p := t.planReplacement(r)
-	if len(p.moves) > maxInPlace {
+	if t.worthCopying(len(p.moves), len(r.v.policies.effective)) {
 		p.effective = maps.Clone(r.v.policies.effective)
 		t.storeMoves(&p.effective, p.moves)
 		p.changes = changesOf(p)

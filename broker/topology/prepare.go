@@ -3,6 +3,17 @@ package topology
 // maxInPlace is the number of queues up to which Apply updates an index in place. For more, Prepare updates a copy, and Apply swaps it in.
 const maxInPlace = 1024
 
+// worthCopying reports whether Prepare should make some changes in a copy of an index with the given size, and counts the copy as Work.
+// A copy must not cost much more than the changes.
+func (t *Topology) worthCopying(changes, size int) bool {
+	const maxSizePerChange = 8
+	if changes <= max(maxInPlace, size/maxSizePerChange) {
+		return false
+	}
+	t.work += uint64(size)
+	return true
+}
+
 // Prepare does the slow part of an encoded command in advance, so that Apply holds the caller's exclusive lock only briefly. It reports
 // whether the command has such a part, as the change of a policy and the deletion of a vhost have. Prepare may run concurrently with reads,
 // but not with itself or with a change. It never affects a result, even if other commands come first or the command is never applied.

@@ -130,3 +130,23 @@ func BenchmarkDeleteVHost(b *testing.B) {
 		})
 	}
 }
+
+func TestDeletingASmallShareOfTheQueuesCopiesNoIndex(t *testing.T) {
+	defs := New()
+	for vhost, count := range map[string]int{"small": maxInPlace + 1, "large": 10 * maxInPlace} {
+		commands := []Command{DeclareVHost{VHost: VHost{Name: vhost}}}
+		for i := range count {
+			commands = append(commands, DeclareQueue{Queue: Queue{VHost: vhost, Name: fmt.Sprint(i), Durable: true, Group: 1}})
+		}
+		for _, c := range commands {
+			if _, err := defs.Apply(c); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for vhost, copies := range map[string]bool{"small": false, "large": true} {
+		if defs.prepareDeletion(DeleteVHost{Name: vhost}); (defs.deletion.rest != nil) != copies {
+			t.Errorf("deleting %s copies the indexes: %t", vhost, !copies)
+		}
+	}
+}

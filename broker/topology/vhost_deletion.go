@@ -1,12 +1,12 @@
 package topology
 
 // deletionPlan is the slow part of a vhost's deletion. Computing it only reads the definitions, and applying it takes constant time. Readers
-// therefore see either the whole vhost or none of it, and do not wait in proportion to its size.
+// therefore see either the whole vhost or none of it. A vhost with only a small share of the queues is removed from the indexes in place.
 type deletionPlan struct {
 	v       *vhost
 	edits   uint64        // v.edits when changes was computed
 	changes []Change      // the result of the deletion
-	rest    *queueIndexes // the indexes without the queues of v; nil if v has few queues
+	rest    *queueIndexes // the indexes without the queues of v; nil if they are updated in place
 }
 
 func (t *Topology) prepareDeletion(c DeleteVHost) bool {
@@ -15,7 +15,7 @@ func (t *Topology) prepareDeletion(c DeleteVHost) bool {
 		return false
 	}
 	p := &deletionPlan{v: v, edits: v.edits, changes: t.removalOf(v)}
-	if len(v.queues)+len(v.hidden) > maxInPlace {
+	if t.worthCopying(len(v.queues)+len(v.hidden), len(t.byID)) {
 		p.rest = t.cloneIndexes()
 		t.unindexRemoved(p.rest, p.changes)
 	}

@@ -14,7 +14,7 @@ type definedIndex struct {
 
 type definedEntries struct {
 	index  uint64 // the last entry
-	vhost  string // the only vhost that the entries after others have changed; "" if there are none
+	vhost  string // the only vhost that has changed since the index in the next field; "" if none has
 	others uint64 // no later entry has changed access, or anything outside vhost
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -144,8 +145,12 @@ func eventCommand() *command {
 
 // auditEntries returns the latest audit entries, newest first.
 func auditEntries(c *call) (list []json.RawMessage, err error) {
-	err = c.node.Get(c.ctx, control.Path("warren", "audit"), &list)
-	return list, err
+	for attempt := 1; ; attempt++ { // the list fails if a node stops while it is read
+		list = nil
+		if err = c.node.Get(c.ctx, control.Path("warren", "audit"), &list); err == nil || attempt == 3 || !wait.Sleep(c.ctx, logEvery) {
+			return list, err
+		}
+	}
 }
 
 // followEvents prints new audit entries for the duration d.

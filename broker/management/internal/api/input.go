@@ -73,13 +73,16 @@ func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 	return query, ""
 }
 
+// LenientBooleans are RabbitMQ's options for lists. As there, an invalid value means false, because tools send values such as "undefined".
+var LenientBooleans = []string{"sort_reverse", "use_regex", "disable_stats", "enable_queue_totals"}
+
 // readParameter validates a query parameter and returns its value in canonical form. GET routes accept unknown and empty parameters,
 // because RabbitMQ's tools send them. The exception is the route that lists a queue's messages, which rejects unknown ones. Operators use
 // it to see what a filtered deletion would remove, and an ignored, misspelled filter would show the wrong messages.
 func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	if QueryParameters[name].Kind == "boolean" && value != "" && slices.Contains(strings.Fields(x.Query), name) {
 		is, err := strconv.ParseBool(value)
-		if err != nil {
+		if err != nil && (x.Method != get || !slices.Contains(LenientBooleans, name)) {
 			return "", fmt.Sprintf("the query parameter %q must be true or false", name)
 		}
 		return strconv.FormatBool(is), ""

@@ -30,6 +30,7 @@ const maxPerKind = 100
 // Facts is the input of Diagnose.
 type Facts struct {
 	Cluster    Cluster
+	OnlyHealth bool    // leave out the findings about the cluster that the health model does not count
 	Queues     []Queue // the queues that may be in trouble, worst first
 	Targets    []MissingTarget
 	Unroutable []Unroutable // from nodes of release 0.3.0; the others report Refusals
@@ -95,12 +96,12 @@ func (f *Finding) CauseName() string {
 // Diagnose applies all rules to the facts.
 func Diagnose(f *Facts) Report {
 	if f.Cluster.Health.Pair.Refusal != "" { // without clients, stopped links and unconsumed queues are normal
-		f = &Facts{Cluster: f.Cluster}
+		f = &Facts{Cluster: f.Cluster, OnlyHealth: f.OnlyHealth}
 	}
 	outcomes, unproven := f.outcomeFindings()
 	outcomes, silenced := f.splitSilenced(append(outcomes, f.leaks()...))
 	unproven, _ = f.splitSilenced(unproven)
-	found := slices.Concat(f.Cluster.findings(), f.Cluster.fullHTTPPorts(), f.fullBudgets(),
+	found := slices.Concat(f.Cluster.findings(), f.beyondHealth(), f.fullBudgets(),
 		blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
 	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
@@ -123,6 +124,13 @@ func Diagnose(f *Facts) Report {
 		r.Silenced, r.Summary = limitKinds(silenced), fmt.Sprintf("%s (%d silenced)", r.Summary, len(silenced))
 	}
 	return r
+}
+
+func (f *Facts) beyondHealth() []Finding {
+	if f.OnlyHealth {
+		return nil
+	}
+	return f.Cluster.fullHTTPPorts()
 }
 
 func (f *Facts) splitSilenced(all []Finding) (found, silenced []Finding) {

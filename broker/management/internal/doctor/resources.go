@@ -37,7 +37,7 @@ func (c *Cluster) explainByOpenFiles(f *Finding) {
 	}
 }
 
-// fullHTTPPorts reports the HTTP services that are at their connection limit. They are no problem of the health model, because messaging
+// fullHTTPPorts reports the HTTP services that are at their connection limit. The health model does not count them, because messaging
 // clients are not affected.
 func (c *Cluster) fullHTTPPorts() (found []Finding) {
 	for _, n := range c.Health.Nodes {

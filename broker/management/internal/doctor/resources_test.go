@@ -13,6 +13,9 @@ func TestAFullHTTPPortIsAFinding(t *testing.T) {
 	c := health.Assess(&health.Facts{
 		Nodes: []health.NodeFacts{{Name: "n1", Contact: health.Responded, Report: report}}, Meta: health.GroupFacts{Replicas: replicas},
 	})
+	if r := Diagnose(&Facts{Cluster: Cluster{Health: *c}, OnlyHealth: true}); len(r.Findings) > 0 {
+		t.Errorf("the health model's findings are %+v", r.Findings)
+	}
 	found := Diagnose(&Facts{Cluster: Cluster{Health: *c}}).Findings
 	if len(found) != 2 {
 		t.Fatalf("the findings are %+v", found)

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Report is an element of the response to a nodequery.StreamClients request that is no step of a listing. Release 0.4.0 and earlier
+// Report is an element of the response to a nodequery.StreamClients request that is not part of a listing. Release 0.4.0 and earlier
 // request and return one for each connection. A response to activeUses or groupUses has a single one, with only Uses.
 type Report struct {
 	Publishers    []Publisher
