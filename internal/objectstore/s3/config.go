@@ -20,6 +20,12 @@ import (
 type Config struct {
 	URL      string // s3://bucket/prefix
 	Endpoint string // http(s)://host[:port]; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile's endpoint_url, or else Amazon S3
+	// Addressing is "virtual" to put the bucket in the host name, "path" to put it in the path, or "auto" to decide by the endpoint.
+	// Default: the profile's addressing_style, or else "auto".
+	Addressing string
+	Encryption Encryption
+	// PartBytes, if set, is the size of all parts of an Upload but the last. By default, the parts of a very large upload grow.
+	PartBytes int
 
 	// InstanceCredentials permits asking the EC2 instance metadata service, if there are no other credentials.
 	InstanceCredentials bool
@@ -28,7 +34,7 @@ type Config struct {
 
 	// StallTimeout is how long a request may make no progress. Default: 30 s.
 	StallTimeout time.Duration
-	// Logger, if set, gets the reloads of AWS_CA_BUNDLE.
+	// Logger, if set, gets the reloads of AWS_CA_BUNDLE, and warnings about the AWS profile.
 	Logger *slog.Logger
 }
 
@@ -106,10 +112,10 @@ func (c Config) endpoint() (*url.URL, error) {
 	switch profile, err := readProfile(); {
 	case err != nil && !errors.Is(err, fs.ErrNotExist): // a credentials file may be written later
 		return nil, err
-	case profile["services"] != "":
-		return nil, fmt.Errorf("the AWS profile %q has a services section, which is not supported; set AWS_ENDPOINT_URL_S3", profileName())
-	case profile["endpoint_url"] != "":
-		u, err := ParseEndpoint(profile["endpoint_url"])
+	case profile["services"] != "" && profile[servicesFound] == "":
+		return nil, fmt.Errorf("the AWS profile %q names a services section that does not exist; add it, or set AWS_ENDPOINT_URL_S3", profileName())
+	case profileEndpoint(profile) != "":
+		u, err := ParseEndpoint(profileEndpoint(profile))
 		if err != nil {
 			return nil, fmt.Errorf("endpoint_url of the AWS profile %q: %w", profileName(), err)
 		}
@@ -120,6 +126,11 @@ func (c Config) endpoint() (*url.URL, error) {
 
 func isAmazon(endpoint *url.URL) bool {
 	return strings.HasSuffix(strings.TrimSuffix(endpoint.Hostname(), ".cn"), ".amazonaws.com")
+}
+
+// needsEqualParts reports whether a store is known to reject an upload whose parts differ in size.
+func needsEqualParts(endpoint *url.URL) bool {
+	return strings.HasSuffix(strings.ToLower(endpoint.Hostname()), ".r2.cloudflarestorage.com")
 }
 
 // region returns the region for signatures. If it is "", the client asks Amazon S3 for the bucket's region.

@@ -55,7 +55,11 @@ func TestEndpointOfTheProfileIsNotIgnored(t *testing.T) {
 		"http://127.0.0.1:1": {"AWS_CONFIG_FILE": writeFile(t, profile), "AWS_SHARED_CREDENTIALS_FILE": t.TempDir() + "/not-yet-written"},
 		"http://127.0.0.1:2": {"AWS_CONFIG_FILE": writeFile(t, profile), "AWS_ENDPOINT_URL": "http://127.0.0.1:2"},
 		"must have the form": {"AWS_CONFIG_FILE": writeFile(t, "[default]\nendpoint_url = store\n")},
-		"not supported":      {"AWS_CONFIG_FILE": writeFile(t, "[default]\nservices = own\n[services own]\ns3 =\n  endpoint_url = http://127.0.0.1:1\n")},
+		"does not exist":     {"AWS_CONFIG_FILE": writeFile(t, profile+"services = own\n")},
+		"http://127.0.0.1:3": {"AWS_CONFIG_FILE": writeFile(t, profile+"services = own\n[services own]\ns3 =\n  endpoint_url = http://127.0.0.1:3\n")},
+		"http://127.0.0.1:4": {"AWS_CONFIG_FILE": writeFile(t, "[default]\ns3 =\n  endpoint_url = http://127.0.0.1:4 # ours\n  # endpoint_url = x\nregion = r\n")},
+		"http://127.0.0.1:5": {"AWS_CONFIG_FILE": writeFile(t, "[default]\r\nS3API =\r\n\tENDPOINT_URL=http://127.0.0.1:5\r\n")},
+		"http://127.0.0.1:6": {"AWS_CONFIG_FILE": writeFile(t, "[default]\nEndpoint_URL = http://127.0.0.1:6\ns3 =\n  endpoint_url = http://127.0.0.1:1\n")},
 		"syntax error":       {"AWS_CONFIG_FILE": writeFile(t, profile+"[")},
 	} {
 		setenv(t, variables)

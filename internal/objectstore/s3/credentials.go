@@ -6,18 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net/http"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"gopkg.in/ini.v1"
 )
 
 const (
@@ -37,6 +33,7 @@ type credentialCache struct {
 	current  credentials.Value
 	err      error         // why there are no valid credentials
 	renewAt  time.Time     // when to fetch again
+	fetched  time.Time     // when the last fetch ended
 	fetching chan struct{} // closed when the running fetch ends; nil if there is none
 }
 
@@ -65,6 +62,13 @@ func (c *credentialCache) get(ctx context.Context) (credentials.Value, error) {
 	return c.current, c.err
 }
 
+// renewEarly makes the credentials due for renewal, because the store considers them expired.
+func (c *credentialCache) renewEarly() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.renewAt = c.fetched.Add(failedFetchInterval)
+}
+
 func isValid(v credentials.Value) bool {
 	return v.AccessKeyID != "" && v.SecretAccessKey != "" && (v.Expiration.IsZero() || time.Now().Before(v.Expiration))
 }
@@ -86,7 +90,8 @@ func (c *credentialCache) renew() {
 			next = time.Until(value.Expiration) / 2
 		}
 	}
-	c.renewAt = time.Now().Add(next)
+	c.fetched = time.Now()
+	c.renewAt = c.fetched.Add(next)
 	close(c.fetching)
 	c.fetching = nil
 }
@@ -114,7 +119,7 @@ func (c *credentialCache) fetch(ctx context.Context) (credentials.Value, error) 
 	case cmp.Or(profile["role_arn"], profile["sso_role_name"], profile["credential_process"]) != "":
 		return credentials.Value{}, fmt.Errorf("the AWS profile %q uses a role, single sign-on or credential_process, which are not supported; use access keys", profileName())
 	case id != "" || secret != "":
-		return staticKeys(fmt.Sprintf("the AWS profile %q", profileName()), id, secret, profile["aws_session_token"])
+		return staticKeys(fmt.Sprintf("the AWS profile %q", profileName()), id, secret, cmp.Or(profile["aws_session_token"], profile["aws_security_token"]))
 	case len(profile) == 0 && os.Getenv("AWS_PROFILE") != "":
 		return credentials.Value{}, fmt.Errorf("the AWS profile %q does not exist; check AWS_PROFILE and AWS_SHARED_CREDENTIALS_FILE", profileName())
 	case os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "" || os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
@@ -147,7 +152,7 @@ func (c *credentialCache) request(ctx context.Context, kind, endpoint string) (c
 	reason := "the service's response or address is invalid"
 	if e, ok := errors.AsType[*url.Error](err); ok && e.Op != "parse" {
 		reason = networkDetail(e)
-	} else if e, ok := errors.AsType[credentials.ErrorResponse](err); ok && errorCodes.MatchString(e.STSError.Code) {
+	} else if e, ok := errors.AsType[credentials.ErrorResponse](err); ok && isErrorCode(e.STSError.Code) {
 		reason = e.STSError.Code
 	} else if e, ok := errors.AsType[*fs.PathError](err); ok {
 		reason = e.Error()
@@ -172,36 +177,4 @@ func (c *credentialCache) latest() credentials.Value {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.current
-}
-
-func profileName() string { return cmp.Or(os.Getenv("AWS_PROFILE"), "default") }
-
-// readProfile returns the selected profile's keys from the AWS configuration and credentials files. With an error, it returns the keys
-// of the files that it has read.
-func readProfile() (map[string]string, error) {
-	name, keys := profileName(), make(map[string]string)
-	for _, f := range []struct{ variable, base string }{{"AWS_CONFIG_FILE", "config"}, {"AWS_SHARED_CREDENTIALS_FILE", "credentials"}} {
-		path := os.Getenv(f.variable)
-		named := path != ""
-		if !named {
-			home, err := os.UserHomeDir()
-			if err != nil {
-				continue // a service may have no home directory
-			}
-			path = filepath.Join(home, ".aws", f.base)
-		}
-		data, err := os.ReadFile(path)
-		if !named && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR)) {
-			continue // or one that it cannot use
-		} else if err != nil {
-			return keys, fmt.Errorf("cannot read the AWS %s file: %w", f.base, err)
-		}
-		file, err := ini.LoadSources(ini.LoadOptions{SpaceBeforeInlineComment: true, AllowNestedValues: true}, data)
-		if err != nil { // the parser's error quotes the line
-			return keys, fmt.Errorf("the AWS %s file %s has a syntax error", f.base, path)
-		}
-		maps.Copy(keys, file.Section(name).KeysHash())
-		maps.Copy(keys, file.Section("profile "+name).KeysHash())
-	}
-	return keys, nil
 }

@@ -54,6 +54,7 @@ func TestSourcesOfCredentials(t *testing.T) {
 		"ENV us-west-2 token":       {"AWS_ACCESS_KEY_ID": "ENV", "AWS_SECRET_ACCESS_KEY": "s", "AWS_SESSION_TOKEN": "token", "AWS_REGION": "us-west-2", "AWS_SHARED_CREDENTIALS_FILE": keys},
 		"DEFAULT us-east-1":         {"AWS_SHARED_CREDENTIALS_FILE": keys, "AWS_CONTAINER_CREDENTIALS_FULL_URI": container},
 		"OPS eu-west-1 a#b":         {"AWS_SHARED_CREDENTIALS_FILE": keys, "AWS_CONFIG_FILE": config, "AWS_PROFILE": "ops"},
+		"UPPER eu-west-2 token":     {"AWS_SHARED_CREDENTIALS_FILE": writeFile(t, "[default]\nAWS_ACCESS_KEY_ID=UPPER\nAWS_Secret_Access_Key=s\nAWS_SECURITY_TOKEN=token\nREGION=eu-west-2\n")},
 		"CONTAINER us-east-1 token": {"AWS_CONTAINER_CREDENTIALS_FULL_URI": container},
 		"WEB us-east-1 token":       {"AWS_WEB_IDENTITY_TOKEN_FILE": writeFile(t, "jwt"), "AWS_ROLE_ARN": "arn", "AWS_ENDPOINT_URL_STS": sts},
 	} {

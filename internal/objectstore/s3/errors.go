@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -19,10 +19,16 @@ import (
 )
 
 var (
-	errorCodes   = regexp.MustCompile(`^[A-Z][a-z][A-Za-z0-9.]{0,62}$|^XMinio[A-Za-z]{1,58}$`)
+	errorCodes   = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{1,63}$`)
+	accessKeyIDs = regexp.MustCompile(`^[A-Z0-9]{16,}$`)
+	bareRefusals = regexp.MustCompile(`^(?i:access ?denied|forbidden|permission denied)?\.?$`)
 	httpStatuses = regexp.MustCompile(`^[1-5][0-9][0-9]\b`)
 	regionNames  = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
 )
+
+func isErrorCode(text string) bool {
+	return errorCodes.MatchString(text) && !accessKeyIDs.MatchString(text)
+}
 
 // protocolError is a response that breaks the rules of the S3 API.
 type protocolError string
@@ -34,16 +40,18 @@ type verdict struct {
 	cause     objectstore.Cause
 	detail    string
 	transient bool // whether an immediate retry may succeed
+	timedOut  bool // whether a retry may succeed, but can take as long again
+	expired   bool // whether a retry needs new credentials
 }
 
 // classify interprets an error of the client. The detail has none of the given credentials.
-func classify(err error, used ...credentials.Value) verdict {
+func (c call) classify(err error, used ...credentials.Value) verdict {
 	if r, ok := errors.AsType[minio.ErrorResponse](err); ok {
 		if _, known := knownCodes[r.Code]; !known { // a short key, such as "minio", can be part of a known code by chance
 			r.Code = withoutSecrets(r.Code, used)
 		}
 		r.Message, r.Region = withoutSecrets(r.Message, used), withoutSecrets(r.Region, used)
-		return classifyResponse(r)
+		return c.classifyResponse(r)
 	}
 	if e, ok := errors.AsType[protocolError](err); ok {
 		return verdict{cause: objectstore.Failed, detail: e.Error()}
@@ -52,13 +60,14 @@ func classify(err error, used ...credentials.Value) verdict {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case errors.Is(err, errStalled):
-		return verdict{cause: objectstore.Slow, detail: errStalled.Error()}
+		return verdict{cause: objectstore.Slow, detail: errStalled.Error(), timedOut: true}
 	case errors.Is(err, errNotS3):
 		return verdict{cause: objectstore.Failed, detail: errNotS3.Error()}
 	case untrusted:
 		return verdict{cause: objectstore.Unreachable, detail: networkDetail(err) + "; for a private certificate authority, set AWS_CA_BUNDLE"}
 	case isNetErr || errors.Is(err, io.ErrUnexpectedEOF):
-		return verdict{objectstore.Unreachable, withoutSecrets(networkDetail(err), used), !isNetErr || !netErr.Timeout()}
+		timedOut := isNetErr && netErr.Timeout()
+		return verdict{cause: objectstore.Unreachable, detail: withoutSecrets(networkDetail(err), used), transient: !timedOut, timedOut: timedOut}
 	}
 	return verdict{cause: objectstore.Failed, detail: "invalid response: " + withoutSecrets(err.Error(), used)}
 }
@@ -78,87 +87,105 @@ func networkDetail(err error) string {
 	}
 }
 
-// withoutSecrets prepares a store's text for a log line. It drops a text that repeats credentials or a part of a signed request.
-func withoutSecrets(text string, used []credentials.Value) string {
-	secrets := []string{"Credential", "Signature=", "Security-Token"}
-	for _, v := range used {
-		secrets = append(secrets, v.AccessKeyID, v.SecretAccessKey, v.SessionToken)
-	}
-	lower := strings.ToLower(text)
-	for _, secret := range secrets {
-		secret = secret[:min(len(secret), 12)] // also finds a truncated copy
-		if secret != "" && (strings.Contains(lower, strings.ToLower(secret)) || strings.Contains(text, url.QueryEscape(secret))) {
-			return ""
-		}
-	}
-	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.200s", text), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
-}
-
-// knownCodes has the error codes whose meaning does not follow from the HTTP status, or that have a remedy.
+// knownCodes has the error codes whose meaning does not follow from the HTTP status, or that have a remedy. It marks as transient every
+// code that minio-go retries, and the codes for a conflict or for a request that was corrupted on its way.
 var knownCodes = map[string]verdict{
 	"NoSuchKey":             {cause: objectstore.NotFound},
 	"NoSuchBucket":          {cause: objectstore.NoBucket, detail: "create the bucket, or correct its name"},
-	"AccessDenied":          {cause: objectstore.Denied, detail: "the credentials need s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket"},
+	"AccessDenied":          {cause: objectstore.Denied},
 	"InvalidAccessKeyId":    {cause: objectstore.Denied, detail: "the store does not know the access key ID"},
 	"SignatureDoesNotMatch": {cause: objectstore.Denied, detail: "the secret access key is wrong, or a proxy changes the request"},
-	"ExpiredToken":          {cause: objectstore.Denied, detail: "the session token has expired"},
-	"TokenRefreshRequired":  {cause: objectstore.Denied, detail: "the session token has expired"},
 	"InvalidToken":          {cause: objectstore.Denied, detail: "the session token is invalid"},
 	"RequestTimeTooSkewed":  {cause: objectstore.Denied, detail: "the clocks of this machine and the store differ too much; synchronize them"},
-	"InternalError":         {cause: objectstore.Failed, transient: true},
-	"InvalidObjectState":    {cause: objectstore.Failed, detail: "the object is in an archive storage class; restore it"},
+	"InvalidObjectState":    {cause: objectstore.Failed},
+
+	"ExpiredToken": expired, "ExpiredTokenException": expired, "TokenRefreshRequired": expired,
 
 	"AuthorizationHeaderMalformed": wrongRegion, "InvalidRegion": wrongRegion, "PermanentRedirect": wrongRegion, "IllegalLocationConstraintException": wrongRegion,
 
+	"PathStyleDomainForbidden": needsHostName, "SecondLevelDomainForbidden": needsHostName, "VirtualHostDomainRequired": needsHostName,
+
 	"SlowDown": throttled, "SlowDownRead": throttled, "SlowDownWrite": throttled, "RequestLimitExceeded": throttled, "RequestTimeout": throttled,
-	"ServiceUnavailable": throttled,
+	"ServiceUnavailable": throttled, "Throttling": throttled, "ThrottlingException": throttled, "RequestThrottled": throttled,
+	"KMS.ThrottlingException": throttled, "TooManyRequests": throttled,
+
+	"InternalError": sporadic, "RequestError": sporadic, "ConditionalRequestConflict": sporadic, "OperationAborted": sporadic,
+	"BadDigest": sporadic, "IncompleteBody": sporadic, "XAmzContentSHA256Mismatch": sporadic,
 
 	"QuotaExceeded": full, "InsufficientCapacity": full, "XMinioStorageFull": full, "XMinioAdminBucketQuotaExceeded": full,
 }
 
 var (
-	wrongRegion = verdict{cause: objectstore.Failed, detail: "the region is probably wrong; set AWS_REGION"}
-	throttled   = verdict{cause: objectstore.Slow, transient: true}
-	full        = verdict{cause: objectstore.Full}
+	expired       = verdict{cause: objectstore.Denied, detail: "the session token has expired", transient: true, expired: true}
+	wrongRegion   = verdict{cause: objectstore.Failed, detail: "the region is probably wrong; set AWS_REGION"}
+	needsHostName = verdict{cause: objectstore.Failed, detail: "the store needs the bucket in the host name; set WARREN_OBJECT_STORE_ADDRESSING=virtual"}
+	throttled     = verdict{cause: objectstore.Slow, transient: true}
+	sporadic      = verdict{cause: objectstore.Failed, transient: true}
+	full          = verdict{cause: objectstore.Full}
 )
 
-func classifyResponse(r minio.ErrorResponse) verdict {
-	if r.StatusCode == 0 { // the client's own complaint about a successful response
-		return verdict{cause: objectstore.Failed, detail: "invalid response; check the endpoint: " + r.Message}
-	}
-	detail := fmt.Sprintf("HTTP %d", r.StatusCode)
+// classifyResponse describes a response by its status, its code and its message. Any advice comes after them.
+func (c call) classifyResponse(r minio.ErrorResponse) verdict {
 	// Without an S3 error document, the client invents a code from the status, such as NoSuchKey for any 404.
-	if r.XMLName.Local != "Error" || !errorCodes.MatchString(r.Code) {
-		v := classifyStatus(r.StatusCode)
-		if v.detail = detail; r.XMLName.Local != "Error" && r.StatusCode < 500 && !v.transient {
-			v.detail += " without an S3 error code; check the endpoint"
-		}
+	v, documented := classifyStatus(r.StatusCode), r.XMLName.Local == "Error"
+	detail := fmt.Sprintf("HTTP %d", r.StatusCode)
+	switch {
+	case r.StatusCode == 0: // the client's own complaint about a successful response
+		return verdict{cause: objectstore.Failed, detail: "invalid response; check the endpoint: " + r.Message}
+	case !documented && r.StatusCode < 500 && !v.transient:
+		v.detail = detail + " without an S3 error code; check the endpoint"
+		return v
+	case !documented:
+		v.detail = detail
 		return v
 	}
-	detail += " " + r.Code
-	v, known := knownCodes[r.Code]
-	if v == wrongRegion && regionNames.MatchString(r.Region) {
-		v.detail = "the bucket is in another region; set AWS_REGION=" + r.Region
+	if isErrorCode(r.Code) {
+		detail += " " + r.Code
 	}
-	if !known {
-		if v = classifyStatus(r.StatusCode); v.cause != objectstore.Denied {
-			v.detail = r.Message
-		}
+	if message := strings.TrimSuffix(r.Message, "."); message != "" {
+		detail += ": " + message
 	}
-	if v.detail != "" {
-		detail += ": " + v.detail
+	if known, ok := knownCodes[r.Code]; ok {
+		known.transient = known.transient || v.transient
+		v = known
+	}
+	if advice := cmp.Or(c.advice(r), v.detail); advice != "" {
+		detail += "; " + advice
 	}
 	v.detail = detail
 	return v
 }
 
+// advice returns a remedy that depends on the call or on the response's content, or "".
+func (c call) advice(r minio.ErrorResponse) string {
+	switch {
+	case knownCodes[r.Code] == wrongRegion && regionNames.MatchString(r.Region):
+		return "the bucket is in another region; set AWS_REGION=" + r.Region
+	case r.Code == "InvalidObjectState":
+		return fmt.Sprintf("restore s3://%s/%s from its archive storage class", c.location.Bucket, c.name(c.key))
+	case r.Code != "AccessDenied":
+		return ""
+	}
+	var guesses []string // only where the store gives no reason of its own
+	unexplained := bareRefusals.MatchString(r.Message)
+	if unexplained {
+		guesses = append(guesses, "the credentials need "+cmp.Or(c.permission, "s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket"))
+	}
+	if c.op == objectstore.OpPut && c.encryption.Algorithm == "" && (unexplained || strings.Contains(r.Message, "explicit deny")) {
+		guesses = append(guesses, "if a policy requires an encryption header, set WARREN_OBJECT_STORE_ENCRYPTION")
+	}
+	return strings.Join(guesses, "; ")
+}
+
+// classifyStatus marks as transient the statuses that minio-go retries.
 func classifyStatus(status int) verdict {
+	const nginxClientClosed, cloudflareUnknown = 499, 520
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return verdict{cause: objectstore.Denied}
 	case http.StatusRequestTimeout, http.StatusTooManyRequests:
 		return throttled
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, nginxClientClosed, cloudflareUnknown:
 		return verdict{cause: objectstore.Unreachable, transient: true}
 	case http.StatusInsufficientStorage:
 		return full

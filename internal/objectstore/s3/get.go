@@ -110,7 +110,7 @@ func (d *download) Read(p []byte) (int, error) {
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	return n, d.call.failure(classify(err, d.call.credentials.latest()))
+	return n, d.call.failure(d.call.classify(err, d.call.credentials.latest()))
 }
 
 func (d *download) Close() error { return d.body.Close() }

@@ -19,7 +19,8 @@ import (
 
 const (
 	maxParts = 10_000 // the limit of S3
-	// After smallParts, parts are largePartFactor times as large. Most uploads thus need little memory, and the largest has over 1 TiB.
+	// After smallParts, parts are largePartFactor times as large, unless they must be equal. Most uploads thus need little memory, and the
+	// largest has over 1 TiB.
 	smallParts      = 5_000
 	largePartFactor = 16
 	// uploadAttempts lets Upload outlast an outage of some seconds, because its caller would have to start over.
@@ -27,20 +28,26 @@ const (
 	abortTimeout   = 10 * time.Second
 )
 
-// Content-MD5 protects the content. Other checksums need chunked encodings that not all stores support.
-var putOptions = minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
+// putOptions returns the options of a request that starts an object.
+func (s *Store) putOptions() minio.PutObjectOptions {
+	// Content-MD5 protects the content. Other checksums need chunked encodings that not all stores support.
+	return minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true, ServerSideEncryption: s.encryption}
+}
 
 // Put implements objectstore.Store.
 func (s *Store) Put(ctx context.Context, key string, content io.ReaderAt, size int64, digest [md5.Size]byte) error {
-	return s.call(ctx, objectstore.OpPut, key).put(content, size, digest)
+	_, err := s.call(ctx, objectstore.OpPut, key).put(content, size, digest)
+	return err
 }
 
-func (c call) put(content io.ReaderAt, size int64, digest [md5.Size]byte) error {
-	_, err := c.send(content, size, func(body io.Reader) (string, error) {
+// put returns the version ID of the new object, if the store reports one.
+func (c call) put(content io.ReaderAt, size int64, digest [md5.Size]byte) (version string, err error) {
+	_, err = c.send(content, size, func(body io.Reader) (string, error) {
 		info, err := c.client.PutObject(c.ctx, c.location.Bucket, c.name(c.key), body, size, base64.StdEncoding.EncodeToString(digest[:]), "", c.createOptions())
+		version = info.VersionID
 		return info.ETag, c.conditionError(err)
 	})
-	return err
+	return version, err
 }
 
 // send makes a request with a body, and returns the response's ETag.
@@ -101,10 +108,13 @@ func (s *Store) Upload(ctx context.Context, key string, r io.Reader) error {
 }
 
 func (c call) upload(r io.Reader) error {
+	c.attempts = uploadAttempts
 	part, err := readPart(r, make([]byte, c.partBytes))
 	if err == io.EOF {
-		c.attempts = uploadAttempts
-		return c.create(func(c call) error { return c.put(bytes.NewReader(part), int64(len(part)), md5.Sum(part)) })
+		return c.create(func(c call) error {
+			_, err := c.put(bytes.NewReader(part), int64(len(part)), md5.Sum(part))
+			return err
+		})
 	} else if err != nil {
 		return err
 	}
@@ -112,7 +122,6 @@ func (c call) upload(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	c.attempts = uploadAttempts
 	if err := c.sendParts(id, part, r); err != nil {
 		if abortErr := c.abort(id); abortErr != nil {
 			return errors.Join(err, fmt.Errorf("%w: %v", ErrPartsRemain, abortErr))
@@ -124,7 +133,7 @@ func (c call) upload(r io.Reader) error {
 
 func (c call) startUpload() (id string, err error) {
 	err = c.do(func() (err error) {
-		id, err = c.client.NewMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), putOptions)
+		id, err = c.client.NewMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), c.putOptions())
 		if err == nil && id == "" {
 			return errNotS3
 		}
@@ -149,7 +158,7 @@ func (c call) sendParts(id string, part []byte, r io.Reader) error {
 	var parts []minio.CompletePart
 	for last := false; len(part) > 0; {
 		if len(parts) == maxParts {
-			return fmt.Errorf("put %q: the content exceeds the limit of %d parts", c.key, maxParts)
+			return fmt.Errorf("put %q: the content exceeds the limit of %d parts; set a larger --object-store-part-mib", c.key, maxParts)
 		}
 		number, size, digest := len(parts)+1, int64(len(part)), md5.Sum(part)
 		options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(digest[:]), DisableContentSha256: true}
@@ -163,7 +172,7 @@ func (c call) sendParts(id string, part []byte, r io.Reader) error {
 		if parts = append(parts, minio.CompletePart{PartNumber: number, ETag: etag}); last {
 			break
 		}
-		if number == smallParts {
+		if number == smallParts && !c.equalParts {
 			part = make([]byte, len(part)*largePartFactor)
 		}
 		if part, err = readPart(r, part); err != nil && err != io.EOF {
@@ -171,19 +180,31 @@ func (c call) sendParts(id string, part []byte, r io.Reader) error {
 		}
 		last = err == io.EOF
 	}
-	return c.create(func(c call) error {
+	return c.complete(id, parts)
+}
+
+func (c call) complete(id string, parts []minio.CompletePart) error {
+	err := c.create(func(c call) error {
+		options := c.createOptions()
+		options.ServerSideEncryption = nil // Amazon S3 accepts these headers only at the start of an upload
 		return c.do(func() error {
-			_, err := c.client.CompleteMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), id, parts, c.createOptions())
+			_, err := c.client.CompleteMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), id, parts, options)
 			return c.conditionError(err)
 		})
 	})
+	if e, ok := err.(*objectstore.Error); ok && e.Cause == objectstore.Failed && len(parts) > smallParts && !c.equalParts {
+		e.Detail += "; if the store requires parts of equal size, set --object-store-part-mib"
+	}
+	return err
 }
 
 // abort removes the parts of an upload, even if the call's context has ended.
 func (c call) abort(id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), abortTimeout)
 	defer cancel()
-	return c.call(ctx, objectstore.OpDelete, c.key).do(func() error {
+	c = c.call(ctx, objectstore.OpDelete, c.key)
+	c.permission = "s3:AbortMultipartUpload"
+	return c.do(func() error {
 		err := c.client.AbortMultipartUpload(ctx, c.location.Bucket, c.name(c.key), id)
 		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload {
 			return nil

@@ -11,7 +11,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"net/http"
 	"os"
 	"strings"
@@ -35,6 +34,8 @@ type Store struct {
 	credentials *credentialCache
 	transport   *certs.Transport
 	trust       certs.Holder
+	encryption  Encryption
+	equalParts  bool          // whether Upload's parts must not grow
 	partBytes   int           // the size of Upload's first parts
 	retryDelay  time.Duration // before the second attempt; it then doubles
 }
@@ -49,6 +50,10 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	lookup, err := cfg.lookup(endpoint, location.Bucket)
+	if err = cmp.Or(err, cfg.Encryption.Validate()); err != nil {
+		return nil, err
+	}
 	trust, err := certs.OpenTrust(os.Getenv("AWS_CA_BUNDLE"), cfg.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
@@ -57,7 +62,7 @@ func Open(cfg Config) (*Store, error) {
 	cfg.StallTimeout = cmp.Or(cfg.StallTimeout, 30*time.Second)
 	cache := &credentialCache{cfg: cfg, client: &http.Client{Transport: transport}, amazon: isAmazon(endpoint)}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: credentials.New(cache), Secure: endpoint.Scheme == "https", Region: region(endpoint),
+		Creds: credentials.New(cache), Secure: endpoint.Scheme == "https", Region: region(endpoint), BucketLookup: lookup,
 		Transport:  apiGuard{stallGuard{transport, cfg.StallTimeout}},
 		MaxRetries: 1, // the client would also repeat stalled requests, and rewind a body that is still being sent
 	})
@@ -66,7 +71,8 @@ func Open(cfg Config) (*Store, error) {
 	}
 	client.SetS3EnableDualstack(strings.Contains(endpoint.Host, "dualstack"))
 	return &Store{
-		location: location, client: client, credentials: cache, transport: transport, trust: trust, partBytes: 16 << 20, retryDelay: 100 * time.Millisecond,
+		location: location, client: client, credentials: cache, transport: transport, trust: trust, encryption: cfg.Encryption,
+		equalParts: cfg.PartBytes > 0 || needsEqualParts(endpoint), partBytes: cmp.Or(cfg.PartBytes, 16<<20), retryDelay: 100 * time.Millisecond,
 	}, nil
 }
 
@@ -90,11 +96,12 @@ func (s *Store) name(key string) string {
 // call is one call of a Store method, which may take several requests.
 type call struct {
 	*Store
-	ctx      context.Context
-	op       objectstore.Op
-	key      string
-	attempts int
-	onlyNew  bool // whether the store must keep an existing object
+	ctx        context.Context
+	op         objectstore.Op
+	key        string
+	attempts   int
+	onlyNew    bool   // whether the store must keep an existing object
+	permission string // what the request needs, if the usual four permissions do not cover it
 }
 
 func (s *Store) call(ctx context.Context, op objectstore.Op, key string) call {
@@ -116,9 +123,12 @@ func (c call) do(request func() error) error {
 		} else if final, ok := err.(finalError); ok {
 			return final.error
 		}
-		v := classify(err, used, c.credentials.latest())
-		if c.attempts == uploadAttempts && errors.Is(err, errStalled) { // Upload's caller cannot retry
+		v := c.classify(err, used, c.credentials.latest())
+		if c.attempts == uploadAttempts && v.timedOut { // Upload's caller cannot retry
 			v.transient = true
+		}
+		if v.expired {
+			c.credentials.renewEarly()
 		}
 		if !v.transient || attempt == c.attempts || !wait.Sleep(c.ctx, c.retryDelay<<(attempt-1)) {
 			return c.failure(v)
@@ -148,52 +158,6 @@ func (c call) confirmAbsence(err error) error {
 	}
 	if listed {
 		return c.failure(verdict{cause: objectstore.Failed, detail: "the store lists the object, but cannot find it"})
-	}
-	return err
-}
-
-// List implements objectstore.Store.
-func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[objectstore.Object, error] {
-	return func(yield func(objectstore.Object, error) bool) {
-		if err := s.call(ctx, objectstore.OpList, prefix).list(1000, func(o objectstore.Object) bool { return yield(o, nil) }); err != nil {
-			yield(objectstore.Object{}, err)
-		}
-	}
-}
-
-// list passes the objects whose keys start with c.key to yield, until yield returns false.
-func (c call) list(pageSize int, yield func(objectstore.Object) bool) error {
-	options := minio.ListObjectsOptions{Prefix: c.name(c.key), Recursive: true, MaxKeys: pageSize, FetchOwner: new(false)}
-	err := c.do(func() error {
-		count, earlier := 0, ""
-		for info := range c.client.ListObjectsIter(c.ctx, c.location.Bucket, options) {
-			switch {
-			case info.Err != nil && count > 0: // another attempt would repeat objects
-				return finalError{c.failure(classify(info.Err, c.credentials.latest()))}
-			case info.Err != nil:
-				return info.Err
-			case !strings.HasPrefix(info.Key, options.Prefix):
-				return protocolError("the listing has a key without the requested prefix")
-			case count > 0 && info.Key == earlier:
-				return protocolError("the listing repeats itself")
-			}
-			if count++; count&(count-1) == 0 { // comparing with the key at the last power of two detects a cycle of any length
-				earlier = info.Key
-			}
-			if strings.HasSuffix(info.Key, "/") && info.Size == 0 {
-				continue // a folder, as consoles and some stores create them
-			}
-			if !yield(objectstore.Object{Key: info.Key[len(c.name("")):], Size: info.Size, ETag: info.ETag, Modified: info.LastModified}) {
-				return nil
-			}
-		}
-		if c.ctx.Err() != nil { // the client ends such a listing as if it were complete
-			return finalError{context.Cause(c.ctx)}
-		}
-		return nil
-	})
-	if objectstore.CauseOf(err) == objectstore.NotFound {
-		return c.failure(verdict{cause: objectstore.Failed, detail: fmt.Sprintf("the store treats the bucket name %q as an object key; remove the bucket from the endpoint's host name", c.location.Bucket)})
 	}
 	return err
 }

@@ -30,9 +30,6 @@ func (s *Store) CheckUpload(ctx context.Context, key string) error {
 		return err
 	}
 	if err := c.abort(id); err != nil {
-		if e, ok := errors.AsType[*objectstore.Error](err); ok && e.Cause == objectstore.Denied {
-			e.Detail = "the credentials need s3:AbortMultipartUpload"
-		}
 		return fmt.Errorf("%w: %w", ErrPartsRemain, err)
 	}
 	return nil
@@ -58,7 +55,7 @@ func (c call) create(request func(c call) error) error {
 
 // createOptions returns the options for the request of create.
 func (c call) createOptions() minio.PutObjectOptions {
-	options := putOptions
+	options := c.putOptions()
 	if c.onlyNew {
 		options.SetMatchETagExcept("*")
 	}
