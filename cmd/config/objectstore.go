@@ -15,5 +15,12 @@ func (s *Settings) objectStore() []Setting {
 				"For a private certificate authority, set AWS_CA_BUNDLE to its PEM file."},
 		{Flag: "object-store-instance-credentials", Default: "false", Value: boolean(&o.InstanceCredentials),
 			Meaning: "Ask the EC2 instance metadata service for the object store's credentials, if there are no others."},
+		{Flag: "object-store-addressing", Value: text(&o.Addressing),
+			Meaning: "Where requests to the object store name the bucket: virtual for the host name, path for the path, or auto to use the host name only at Amazon, Google and Alibaba " +
+				"(default: the AWS profile's addressing_style, or else auto)."},
+		{Flag: "object-store-encryption", Value: text(&o.Encryption),
+			Meaning: "Server-side encryption that uploads to the object store ask for: AES256, aws:kms or aws:kms:dsse (default: no encryption header, so the bucket's default applies)."},
+		{Flag: "object-store-kms-key-id", Value: text(&o.KMSKeyID),
+			Meaning: "ID or ARN of the KMS key for an object_store_encryption of aws:kms or aws:kms:dsse (default: the object store's own key)."},
 	}
 }

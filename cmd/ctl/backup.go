@@ -52,6 +52,7 @@ func backupCommand() *command {
 			f.BoolVar(&unreplicated, "unreplicated", false, "on a fenced cluster, back up only the messages that its standby had not received")
 			f.StringVar(&queue, "queue", "", "back up the messages of only this queue")
 			store.flags(f)
+			store.uploadFlags(f)
 		},
 		run: func(c *call, args []string) error {
 			query := url.Values{}

@@ -15,8 +15,15 @@ import (
 )
 
 const (
-	endpointFlag, endpointVariable = "object-store-endpoint", "WARREN_OBJECT_STORE_ENDPOINT"
-	instanceFlag, instanceVariable = "object-store-instance-credentials", "WARREN_OBJECT_STORE_INSTANCE_CREDENTIALS"
+	endpointFlag, endpointVariable     = "object-store-endpoint", "WARREN_OBJECT_STORE_ENDPOINT"
+	instanceFlag, instanceVariable     = "object-store-instance-credentials", "WARREN_OBJECT_STORE_INSTANCE_CREDENTIALS"
+	addressingFlag, addressingVariable = "object-store-addressing", "WARREN_OBJECT_STORE_ADDRESSING"
+	encryptionFlag, encryptionVariable = "object-store-encryption", "WARREN_OBJECT_STORE_ENCRYPTION"
+	kmsKeyFlag, kmsKeyVariable         = "object-store-kms-key-id", "WARREN_OBJECT_STORE_KMS_KEY_ID"
+
+	partFlag = "object-store-part-mib"
+	// S3 rejects smaller parts. A part must fit in memory, and the node waits only some minutes while one is sent.
+	minPartMiB, maxPartMiB = 5, 1024
 )
 
 const objectHelp = "A path such as s3://bucket/key names an object in an S3-compatible store. It is streamed, without a local copy. " +
@@ -26,12 +33,54 @@ const objectHelp = "A path such as s3://bucket/key names an object in an S3-comp
 type storeOptions struct {
 	endpoint            string
 	instanceCredentials bool
+	addressing          string
+	encryption, kmsKey  string
+	partMiB             int
 }
 
 func (o *storeOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.endpoint, endpointFlag, "", "address of the store for an s3:// URL, such as https://host:9000 "+
 		"(env "+endpointVariable+", AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL; default: the AWS profile's endpoint_url, or Amazon S3)")
 	f.BoolVar(&o.instanceCredentials, instanceFlag, false, "without other credentials for an s3:// URL, use the EC2 instance's role (env "+instanceVariable+")")
+	f.StringVar(&o.addressing, addressingFlag, "", "where requests for an s3:// URL name the bucket: virtual (in the host name), path or auto "+
+		"(env "+addressingVariable+"; default: the AWS profile's addressing_style, or auto)")
+}
+
+// uploadFlags adds the flags that matter only for writing an object.
+func (o *storeOptions) uploadFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.encryption, encryptionFlag, "", "server-side encryption for an s3:// URL: AES256, aws:kms or aws:kms:dsse "+
+		"(env "+encryptionVariable+"; default: the bucket's)")
+	f.StringVar(&o.kmsKey, kmsKeyFlag, "", "ID or ARN of the KMS key for the encryption aws:kms or aws:kms:dsse (env "+kmsKeyVariable+")")
+	f.IntVar(&o.partMiB, partFlag, 0, fmt.Sprintf("upload to an s3:// URL in up to 10,000 equal parts of this size, from %d to %d MiB "+
+		"(default: 16 MiB, and 256 MiB after the first 78 GiB)", minPartMiB, maxPartMiB))
+}
+
+// config combines the flags with the environment variables, which a node reads as well.
+func (o *storeOptions) config(c *call, bucket string) (s3.Config, error) {
+	value := func(flag, given, variable string) string {
+		if c.changed(flag) {
+			return given
+		}
+		return os.Getenv(variable)
+	}
+	cfg := s3.Config{
+		URL: "s3://" + bucket, Endpoint: value(endpointFlag, o.endpoint, endpointVariable), InstanceCredentials: o.instanceCredentials,
+		Addressing: value(addressingFlag, o.addressing, addressingVariable), PartBytes: o.partMiB << 20,
+		Encryption: s3.Encryption{Algorithm: value(encryptionFlag, o.encryption, encryptionVariable), KMSKeyID: value(kmsKeyFlag, o.kmsKey, kmsKeyVariable)},
+	}
+	if c.changed(partFlag) && (o.partMiB < minPartMiB || o.partMiB > maxPartMiB) {
+		return cfg, misuse(fmt.Sprintf("--%s must be from %d to %d.", partFlag, minPartMiB, maxPartMiB))
+	}
+	if !c.changed(instanceFlag) {
+		switch os.Getenv(instanceVariable) {
+		case "true", "on":
+			cfg.InstanceCredentials = true
+		case "false", "off", "":
+		default:
+			return cfg, misuse(instanceVariable + " must be true or false.")
+		}
+	}
+	return cfg, nil
 }
 
 // backupObject is the location of a backup in an object store.
@@ -43,8 +92,10 @@ type backupObject struct {
 // locate returns the object that a path names, or nil if the path is not an s3:// URL. It does not use the network.
 func (o *storeOptions) locate(c *call, path string) (*backupObject, error) {
 	if !strings.HasPrefix(strings.ToLower(path), "s3://") {
-		if c.changed(endpointFlag) || c.changed(instanceFlag) {
-			return nil, misuse("--" + endpointFlag + " and --" + instanceFlag + " apply only to an s3:// URL.")
+		for _, flag := range []string{endpointFlag, instanceFlag, addressingFlag, encryptionFlag, kmsKeyFlag, partFlag} {
+			if c.changed(flag) {
+				return nil, misuse("--" + flag + " applies only to an s3:// URL.")
+			}
 		}
 		return nil, nil
 	}
@@ -55,18 +106,9 @@ func (o *storeOptions) locate(c *call, path string) (*backupObject, error) {
 	if location.Prefix == "" || strings.HasSuffix(path, "/") {
 		return nil, misuse("the URL must end with the name of the backup, as in s3://bucket/nightly.backup.")
 	}
-	cfg := s3.Config{URL: "s3://" + location.Bucket, Endpoint: o.endpoint, InstanceCredentials: o.instanceCredentials}
-	if !c.changed(endpointFlag) {
-		cfg.Endpoint = os.Getenv(endpointVariable)
-	}
-	if !c.changed(instanceFlag) {
-		switch os.Getenv(instanceVariable) { // a node reads the same variable
-		case "true", "on":
-			cfg.InstanceCredentials = true
-		case "false", "off", "":
-		default:
-			return nil, misuse(instanceVariable + " must be true or false.")
-		}
+	cfg, err := o.config(c, location.Bucket)
+	if err != nil {
+		return nil, err
 	}
 	store, err := s3.Open(cfg)
 	if err != nil {

@@ -175,6 +175,10 @@ func TestStoreProblemsAreFoundBeforeTheClusterIsPaused(t *testing.T) {
 		{objectURL + " --object-store-endpoint id:" + secretKey + "@store", nil, nil, exitUsage, "must not contain credentials"},
 		{"s3://id:" + secretKey + "@backups/monday", nil, nil, exitUsage, "must not contain credentials"},
 		{"S3://id:" + secretKey + "@backups/monday", nil, nil, exitUsage, "must not contain credentials"},
+		{objectURL + " --object-store-part-mib 4", nil, nil, exitUsage, "must be from 5 to 1024"},
+		{objectURL + " --object-store-addressing virtual", nil, nil, exitUsage, "not an IP address"},
+		{objectURL + " --object-store-kms-key-id key", nil, nil, exitUsage, "needs the encryption"},
+		{"file --object-store-encryption AES256", nil, nil, exitUsage, "only to an s3:// URL"},
 		{"s3://backups/daily/", nil, nil, exitUsage, "must end with the name"},
 		{"s3://backups", nil, nil, exitUsage, "must end with the name"},
 		{"file --object-store-endpoint " + closed.URL, nil, nil, exitUsage, "only to an s3:// URL"},
@@ -193,6 +197,28 @@ func TestInstanceCredentialsVariableTakesTheValuesOfTheNode(t *testing.T) {
 	for value, code := range map[string]int{"": exitData, "true": exitData, "false": exitData, "on": exitData, "off": exitData, "maybe": exitUsage} {
 		t.Setenv(instanceVariable, value)
 		expectExit(t, runAs(t, "warrenctl", "backup", "--verify", objectURL), code, "")
+	}
+}
+
+func TestBackupUsesTheEncryptionAndThePartSize(t *testing.T) {
+	b, file := newMockBucket(t), paddedBackup(t, 6<<20)
+	node, _ := serveBackup(t, file)
+	var parts atomic.Int32
+	b.set(nil, func(op string, r *http.Request) (int, string) {
+		if op == "part" {
+			parts.Add(1)
+		}
+		if op == "start" && r.Header.Get("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id") != "alias/backups" {
+			return 403, "AccessDenied"
+		}
+		return 0, ""
+	})
+	t.Setenv(encryptionVariable, "aws:kms")
+	t.Setenv(kmsKeyVariable, "alias/streams")
+	expectExit(t, runAs(t, "warrenctl", "backup", objectURL, "--url", node, "--"+kmsKeyFlag, "alias/backups", "--"+partFlag, "5"), 0, "Backed up")
+	b.expect(t, file)
+	if parts.Load() != 2 {
+		t.Errorf("%d parts, want 2", parts.Load())
 	}
 }
 
@@ -252,7 +278,7 @@ func TestFailedBackupKeepsTheEarlierObject(t *testing.T) {
 		{file[:100], nil, exitUnavailable, "backup is truncated"},
 		{file[:len(file)-1], nil, exitUnavailable, "backup is truncated"},
 		{file, failing("part", 507, "QuotaExceeded"), exitUnavailable, "the object store is full"},
-		{file, failing("complete", 403, "ExpiredToken"), exitNoPerm, "token has expired"},
+		{file, failing("complete", 403, "InvalidToken"), exitNoPerm, "token is invalid"},
 		{file, func(op string, _ *http.Request) (int, string) {
 			if op == "part" {
 				interrupt()

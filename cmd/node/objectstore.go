@@ -16,9 +16,16 @@ type ObjectStore struct {
 	Endpoint string // default: Amazon S3
 	// InstanceCredentials permits asking the EC2 instance metadata service for credentials.
 	InstanceCredentials bool
+	Addressing          string // auto, path or virtual; default: the AWS profile's addressing_style
+	Encryption          string // the server-side encryption that uploads ask for; default: the bucket's
+	KMSKeyID            string // the key for an Encryption with KMS
 }
 
-// objectStoreCheckTimeout limits CheckObjectStore.
+func (o ObjectStore) encryption() s3.Encryption {
+	return s3.Encryption{Algorithm: o.Encryption, KMSKeyID: o.KMSKeyID}
+}
+
+// objectStoreCheckTimeout limits CheckObjectStore and ObjectStoreWarnings.
 const objectStoreCheckTimeout = 20 * time.Second
 
 // ValidateObjectStore is the part of Validate that concerns the object store. Its errors do not repeat a URL, which could have credentials.
@@ -35,11 +42,26 @@ func (c Config) ValidateObjectStore() error {
 		return c.invalid("object-store-endpoint", unused)
 	case o.URL == "" && o.InstanceCredentials:
 		return c.invalid("object-store-instance-credentials", unused)
+	case o.URL == "" && o.Addressing != "":
+		return c.invalid("object-store-addressing", unused)
+	case o.URL == "" && o.Encryption != "":
+		return c.invalid("object-store-encryption", unused)
+	case o.URL == "" && o.KMSKeyID != "":
+		return c.invalid("object-store-kms-key-id", unused)
 	case o.URL == "":
 		return nil
 	}
 	if _, err := s3.ParseURL(o.URL); err != nil {
 		return c.invalid("object-store", "%w", err)
+	}
+	if err := s3.CheckAddressing(o.Addressing); err != nil {
+		return c.invalid("object-store-addressing", "%w", err)
+	}
+	if err := (s3.Encryption{Algorithm: o.Encryption}).Validate(); err != nil {
+		return c.invalid("object-store-encryption", "%w", err)
+	}
+	if err := o.encryption().Validate(); err != nil {
+		return c.invalid("object-store-kms-key-id", "%w", err)
 	}
 	return nil
 }
@@ -54,7 +76,9 @@ func (c *Config) checkObjectStoreClient() (err error) {
 
 func (c *Config) newObjectStore() (*s3.Store, error) {
 	o := c.ObjectStore
-	store, err := s3.Open(s3.Config{URL: o.URL, Endpoint: o.Endpoint, InstanceCredentials: o.InstanceCredentials, Logger: c.Logger})
+	store, err := s3.Open(s3.Config{
+		URL: o.URL, Endpoint: o.Endpoint, Addressing: o.Addressing, Encryption: o.encryption(), InstanceCredentials: o.InstanceCredentials, Logger: c.Logger,
+	})
 	if err != nil {
 		return nil, c.invalid("object-store", "%w", err)
 	}
@@ -80,6 +104,28 @@ func (c Config) CheckObjectStore(ctx context.Context) error {
 	}
 	if err != nil {
 		return c.invalid("object-store", "the test of %s failed: %w", store.URL(), err)
+	}
+	return nil
+}
+
+// ObjectStoreWarnings describes the problems of a bucket that passes CheckObjectStore. It may write and delete a temporary object.
+func (c Config) ObjectStoreWarnings(ctx context.Context) []string {
+	if c.ObjectStore.URL == "" {
+		return nil
+	}
+	store, err := c.newObjectStore()
+	if err != nil {
+		return []string{err.Error()}
+	}
+	defer store.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, objectStoreCheckTimeout)
+	defer cancel()
+	switch versioned, err := store.IsVersioned(ctx); {
+	case err != nil:
+		return []string{fmt.Sprintf("the test for versioning in %s failed: %v", store.URL(), err)}
+	case versioned:
+		return []string{fmt.Sprintf("the bucket of %s has versioning enabled, so retention and deleting a stream free no space there; "+
+			"make sure that a lifecycle rule expires noncurrent versions and delete markers, but never current versions", store.URL())}
 	}
 	return nil
 }

@@ -47,6 +47,9 @@ func configCheck() *cobra.Command {
 		if err == nil {
 			err = settings.Node.CheckObjectStore(cmd.Context())
 		}
+		if err == nil {
+			settings.Warnings = append(settings.Warnings, settings.Node.ObjectStoreWarnings(cmd.Context())...)
+		}
 		out := cmd.OutOrStdout()
 		for _, w := range settings.Warnings {
 			fmt.Fprintln(out, "warning:", w)

@@ -107,7 +107,8 @@ Usage:
 
 Without arguments, the command checks the files that "warren server" would read. It also reads
 certificates and tests file permissions, so run it on the node's machine and as the node's user.
-If object_store is set, it writes, reads, lists and deletes a temporary object there.
+If object_store is set, it writes, reads, lists and deletes a temporary object there,
+and warns if the bucket has versioning enabled.
 It accepts all flags of "warren server". Run "warren help" for the topics that describe them.
 
 Examples:

@@ -54,9 +54,15 @@ func TestConfigCheckSaysThatItTestedTheObjectStore(t *testing.T) {
 	t.Setenv("AWS_REGION", "us-east-1")
 	var object atomic.Pointer[string] // the key of the only object
 	var content atomic.Pointer[[]byte]
+	var versioned atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("ETag", `"1"`)
+		if versioned.Load() {
+			w.Header().Set("X-Amz-Version-Id", "1")
+		}
 		switch key := object.Load(); {
+		case r.Method == http.MethodPut && versioned.Load() && r.Header.Get("X-Amz-Server-Side-Encryption") != "AES256":
+			w.WriteHeader(http.StatusForbidden)
 		case r.Method == http.MethodPut:
 			var body io.Reader = r.Body
 			if strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING") {
@@ -87,15 +93,24 @@ func TestConfigCheckSaysThatItTestedTheObjectStore(t *testing.T) {
 	if err != nil || !strings.HasPrefix(out, "object store works: s3://bucket/prefix\n") {
 		t.Errorf("%v\n%s", err, out)
 	}
+	versioned.Store(true)
+	out, err = run("config", "check", "--config", "none", "--object-store", "s3://bucket/prefix", "--object-store-endpoint", server.URL, "--object-store-encryption", "AES256")
+	if err != nil || !strings.HasPrefix(out, "warning: the bucket of s3://bucket/prefix has versioning enabled") || !strings.Contains(out, "object store works") {
+		t.Errorf("with versioning and required encryption: %v\n%s", err, out)
+	}
 }
 
 func TestInvalidObjectStoreSettingsAreRefusedAndNotShown(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--object-store=s3://HIDDEN:HIDDEN/x@bucket":                                  "--object-store: the URL must not contain credentials",
-		"--object-store=s3://bucket --object-store-endpoint=http://HIDDEN@127.0.0.1:": "--object-store-endpoint: the URL must not contain credentials",
-		"--object-store=bucket":                    "s3://bucket/prefix",
-		"--object-store-endpoint=http://127.0.0.1": "has no effect without an object store",
-		"--object-store-instance-credentials=true": "has no effect without an object store",
+		"--object-store=s3://HIDDEN:HIDDEN/x@bucket":                                                             "--object-store: the URL must not contain credentials",
+		"--object-store=s3://bucket --object-store-endpoint=http://HIDDEN@127.0.0.1:":                            "--object-store-endpoint: the URL must not contain credentials",
+		"--object-store=s3://bucket --object-store-endpoint=http://127.0.0.1:1 --object-store-addressing=dns":    "--object-store-addressing: the addressing style must be",
+		"--object-store=s3://bucket --object-store-endpoint=http://127.0.0.1:1 --object-store-encryption=HIDDEN": "--object-store-encryption: the encryption must be",
+		"--object-store=s3://bucket --object-store-endpoint=http://127.0.0.1:1 --object-store-kms-key-id=key":    "--object-store-kms-key-id: a KMS key needs",
+		"--object-store-encryption=AES256":                                                                       "has no effect without an object store",
+		"--object-store=bucket":                                                                                  "s3://bucket/prefix",
+		"--object-store-endpoint=http://127.0.0.1":                                                               "has no effect without an object store",
+		"--object-store-instance-credentials=true":                                                               "has no effect without an object store",
 	} {
 		for _, command := range []string{"config check", "config show", "server"} {
 			out, err := run(strings.Fields(command + " --config=none " + flags)...)
