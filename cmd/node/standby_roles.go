@@ -27,8 +27,8 @@ func (c pairedCluster) Level() uint64  { return c.b.cluster.Meta.Level() }
 func (c pairedCluster) Now() time.Time { return c.b.clock.Now() }
 func (c pairedCluster) Leads() bool    { return c.b.cluster.Meta.MQTT().Leads() } // that store is in the meta group
 
-func (c pairedCluster) UserData(ctx context.Context) (string, error) {
-	return c.b.resetter.UserData(ctx)
+func (c pairedCluster) ReplacedData(ctx context.Context, localUsers []string) (string, error) {
+	return c.b.resetter.ReplacedData(ctx, localUsers)
 }
 func (c pairedCluster) AwaitSettled(ctx context.Context) error { return c.b.settler.Await(ctx) }
 

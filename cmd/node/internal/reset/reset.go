@@ -79,7 +79,7 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 	case r.alone() && force:
 		return "", r.Schedule(datadir.Plan{Alone: true}, false)
 	case r.alone():
-		has, err := r.userData(ctx)
+		has, err := r.UserData(ctx)
 		if err != nil {
 			return "", err
 		}
@@ -131,7 +131,7 @@ func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, er
 	if err != nil {
 		return "", fmt.Errorf("cannot join %s (nothing was changed): %w", other, err)
 	}
-	has, err := r.userData(ctx)
+	has, err := r.UserData(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -178,8 +178,8 @@ func (r *Resetter) alone() bool {
 }
 
 // userData describes the data that keeps the node from being empty, or returns "" if there is none.
-func (r *Resetter) userData(ctx context.Context) (string, error) {
-	if has := r.definitions(); has != "" {
+func (r *Resetter) userData(ctx context.Context, k kept) (string, error) {
+	if has := r.definitions(k); has != "" {
 		return has, nil
 	}
 	empty, err := r.cfg.Retained.Empty(ctx)
@@ -195,13 +195,13 @@ func (r *Resetter) userData(ctx context.Context) (string, error) {
 
 // knownEmpty reports whether the node certainly has no user data.
 func (r *Resetter) knownEmpty(ctx context.Context) bool {
-	has, err := r.userData(ctx)
+	has, err := r.UserData(ctx)
 	return err == nil && has == ""
 }
 
-// definitions lists the kinds of user-created objects on the node, or returns "" if there are none. Defaults from the first start do not
-// count.
-func (r *Resetter) definitions() string {
+// definitions lists the kinds of user-created objects on the node, or returns "" if there are none. Defaults from the first start and
+// kept objects do not count.
+func (r *Resetter) definitions(k kept) string {
 	var kinds []string
 	note := func(kind string, has bool) {
 		if has && !slices.Contains(kinds, kind) {
@@ -209,11 +209,11 @@ func (r *Resetter) definitions() string {
 		}
 	}
 	for _, u := range r.cfg.Meta.Users() {
-		note("users", !slices.Contains(r.cfg.DefaultUsers, u.Name))
+		note("users", !slices.Contains(r.cfg.DefaultUsers, u.Name) && !slices.Contains(k.users, u.Name))
 	}
 	r.cfg.Meta.View(func(t *topology.Topology) {
 		note("queues", t.QueueCount() > 0)
-		note("parameters", len(t.Parameters()) > 0)
+		note("parameters", slices.ContainsFunc(t.Parameters(), k.losesParameter))
 		for _, vhost := range t.VHosts() {
 			note("virtual hosts", vhost != r.cfg.DefaultVHost)
 			note("exchanges", slices.ContainsFunc(t.Exchanges(vhost), func(x *topology.Exchange) bool {
@@ -250,7 +250,7 @@ func (r *Resetter) Finish() error {
 	switch {
 	case p == nil || !p.ifEmpty:
 		return nil
-	case r.definitions() != "" || !r.cfg.Retained.EmptyAfterStop() || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the last condition detects a join that timed out but then succeeded, giving the node a cluster ID
+	case r.definitions(kept{}) != "" || !r.cfg.Retained.EmptyAfterStop() || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the last condition detects a join that timed out but then succeeded, giving the node a cluster ID
 		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions, retained MQTT messages or cluster membership may have changed while the node was stopping")
 		return nil
 	}

@@ -217,7 +217,7 @@ func (s *site) Thawed(context.Context, uint64, uint64) (bool, error) {
 	return !s.staysFrozen.Load(), nil
 }
 
-func (s *site) UserData(context.Context) (string, error) {
+func (s *site) ReplacedData(context.Context, []string) (string, error) {
 	if s.queues.Load() > 0 {
 		return "queues", nil
 	}

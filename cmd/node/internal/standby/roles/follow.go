@@ -94,7 +94,7 @@ func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.Fo
 	if s.Role != pair.None || request.Overwrite {
 		return o, nil
 	}
-	data, err := c.UserData(ctx)
+	data, err := c.ReplacedData(ctx, o.NewPairUsers)
 	if err == nil && data != "" {
 		err = standby.Conflict("this cluster is not empty: it has %s; use --overwrite to replace all its data with the primary's", data)
 	}

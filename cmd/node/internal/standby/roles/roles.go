@@ -34,8 +34,8 @@ type Cluster interface {
 	// Queues returns the number of queues, and the highest queue ID assigned so far.
 	Queues() (count int, lastID int64)
 	PastQueueIDs() int64 // see pair.Acceptance.PastIDs
-	// UserData describes the data that an operator has created, or returns "" if there is none.
-	UserData(ctx context.Context) (string, error)
+	// ReplacedData describes the operator's data that a first copy would replace, or returns "" if there is none.
+	ReplacedData(ctx context.Context, localUsers []string) (string, error)
 	// HasUser reports whether a user exists.
 	HasUser(name string) bool
 	// URLs returns the management URLs of the nodes.
