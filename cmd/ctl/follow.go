@@ -49,7 +49,8 @@ func (o *followOptions) flags(f *pflag.FlagSet) {
 		"management URLs at which the primary can reach this cluster (default: the addresses of its nodes)")
 	f.StringVar(&o.ownCA, "own-cacert", "",
 		"PEM file of CA certificates with which the primary verifies this cluster (default: --from-cacert)")
-	f.Var((*secondsOrDuration)(&o.maxLag), "max-lag", "lag, in seconds or such as 5m, at which the primary blocks publishers (default: never)")
+	f.Var((*secondsOrDuration)(&o.maxLag), "max-lag",
+		"lag, in seconds or such as 5m, at which the primary blocks publishers; at least 5s (default: never)")
 	f.BoolVar(&o.AllowPlaintext, "allow-plaintext", false,
 		"permit http:// URLs of other hosts, which send the password and all messages unencrypted")
 	f.BoolVar(&o.Overwrite, "overwrite", false, "replace this cluster's definitions, users and messages with the primary's")

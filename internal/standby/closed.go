@@ -38,5 +38,17 @@ func BlocksPublishers(s pair.State, now time.Time) bool {
 		return false
 	}
 	lag, known := s.Lag(now)
-	return !known || lag > s.MaxLag
+	return !known || lag > effectiveMaxLag(&s)
+}
+
+// MinMaxLag is the lowest max-lag that a healthy pair can keep. Rounds start a second apart, and the primary learns of each recovery point
+// only with the next request, so it measures up to two seconds plus the time on the link.
+const MinMaxLag = 5 * time.Second
+
+// effectiveMaxLag returns the limit that applies, or 0 for none. Release 0.4.0 stores limits below MinMaxLag.
+func effectiveMaxLag(s *pair.State) time.Duration {
+	if s.MaxLag <= 0 {
+		return 0
+	}
+	return max(s.MaxLag, MinMaxLag)
 }

@@ -46,3 +46,13 @@ func TestMaxLagBlocksPublishersOnlyIfAStandbyCanCatchUp(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoredMaxLagBelowTheMinimumCountsAsTheMinimum(t *testing.T) {
+	point := time.Unix(1e9, 0)
+	s := pair.State{Role: pair.Primary, MaxLag: time.Second, Progress: pair.Progress{Point: point}}
+	for lag, blocks := range map[time.Duration]bool{2 * time.Second: false, MinMaxLag: false, MinMaxLag + 1: true} {
+		if got := Describe(s, point.Add(lag)); got.PublishersBlocked != blocks || got.MaxLagSeconds != MinMaxLag.Seconds() {
+			t.Errorf("at a lag of %v: %+v", lag, got)
+		}
+	}
+}

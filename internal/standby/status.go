@@ -56,7 +56,7 @@ func Describe(s pair.State, now time.Time) Status {
 	status := Status{
 		Role: string(s.Role), State: condition(&s, now), Generation: s.Generation, Serving: !s.Closed,
 		PeerName: s.Peer.Name, PeerURLs: append([]string{}, s.Peer.URLs...), PeerRole: "unknown",
-		LastError: lastError(&s), MaxLagSeconds: s.MaxLag.Seconds(), LocalUsers: append([]string{}, s.LocalUsers...),
+		LastError: lastError(&s), MaxLagSeconds: effectiveMaxLag(&s).Seconds(), LocalUsers: append([]string{}, s.LocalUsers...),
 	}
 	status.PublishersBlocked = BlocksPublishers(s, now)
 	at := s.Promotion.At

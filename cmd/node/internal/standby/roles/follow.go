@@ -63,7 +63,7 @@ func (r *Roles) follow(ctx context.Context, request *standby.FollowRequest, call
 // newOffer checks everything that can be checked without the primary.
 func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.FollowRequest, caller string) (*offer, error) {
 	c := r.cfg.Cluster
-	maxLag, err := duration("max_lag_seconds", request.MaxLagSeconds)
+	maxLag, err := checkMaxLag(request.MaxLagSeconds, s.MaxLag)
 	if err != nil {
 		return nil, err
 	}

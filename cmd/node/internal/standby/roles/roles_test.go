@@ -32,6 +32,8 @@ func TestARefusedFollowChangesNeitherCluster(t *testing.T) {
 		"are required":          func(_, _ *site, r *request) { r.Password = "" },
 		"PEM":                   func(_, _ *site, r *request) { r.CACert = "x" },
 		"max_lag_seconds":       func(_, _ *site, r *request) { r.MaxLagSeconds = -1 },
+		"at least 5s":           func(_, _ *site, r *request) { r.MaxLagSeconds = 4.9 },
+		"lag of 1e-12 s":        func(_, _ *site, r *request) { r.MaxLagSeconds = 1e-12 },
 		"local users":           func(_, _ *site, r *request) { r.User = "guest" },
 		"follow itself":         func(_, _ *site, r *request) { r.URLs = []string{"http://b"} },
 		"a standby needs":       func(_, b *site, _ *request) { b.level.Add(-1) },
@@ -345,6 +347,23 @@ func TestSwitchoverFromAPrimaryAtALowerLevel(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		if status, err := a.Switchover(t.Context(), standby.SwitchoverRequest{}); err != nil || status.LastError != "" {
 			t.Fatalf("at the same level: %+v, %v", status, err)
+		}
+	})
+}
+
+func TestAPairMayRepeatAStoredMaxLagBelowTheMinimum(t *testing.T) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		r := b.request()
+		r.MaxLagSeconds = standby.MinMaxLag.Seconds()
+		b.mustFollow(t, r)
+		if _, err := standby.Update(t.Context(), b, func(s *pair.State) error { s.MaxLag = time.Second; return nil }); err != nil {
+			t.Fatal(err)
+		}
+		r.MaxLagSeconds = 2
+		refused(t, errorOf(b.Follow(t.Context(), r, "")), "at least 5s")
+		r.Password, r.MaxLagSeconds = "new", 1
+		if b.mustFollow(t, r); a.Get().Peer.Password != "new" {
+			t.Errorf("the password has not changed: %+v", a.Get())
 		}
 	})
 }
