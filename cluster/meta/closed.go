@@ -31,7 +31,7 @@ func closedError(p *pair.State) error {
 	case pair.Fenced:
 		text = "this cluster is fenced and accepts no changes; make the change on the new primary, " + peer
 	}
-	return &topology.Error{Kind: errClosed, Text: text}
+	return &topology.Error{Kind: errClosed, Text: standby.Printable(text)}
 }
 
 // checkRole returns an error if the cluster's role in its pair does not allow a command. Nodes and groups can be administered in any role.

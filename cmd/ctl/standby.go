@@ -140,7 +140,7 @@ func describeStandby(s standby.Status) string {
 }
 
 func standbyRow(s standby.Status) row {
-	return row{
+	r := row{
 		"role": s.Role, "state": string(s.State), "serving": s.Serving, "generation": s.Generation,
 		"peer_name": s.PeerName, "peer_urls": strings.Join(s.PeerURLs, " "), "peer_role": s.PeerRole,
 		"lag_seconds":     known(s.LagSeconds, func(seconds float64) string { return cell(seconds) }),
@@ -148,4 +148,10 @@ func standbyRow(s standby.Status) row {
 		"bytes_left":      known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }),
 		"max_lag_seconds": s.MaxLagSeconds, "last_error": s.LastError, "local_users": strings.Join(s.LocalUsers, " "),
 	}
+	for column, value := range r { // CSV in a pipe keeps control characters, but the other cluster has chosen some of these texts
+		if text, is := value.(string); is {
+			r[column] = standby.Printable(text)
+		}
+	}
+	return r
 }

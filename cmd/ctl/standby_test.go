@@ -110,3 +110,17 @@ func TestSwitchoverReportsTheOutcomeOfARequestThatBreaksOff(t *testing.T) {
 		}
 	}
 }
+
+func TestStandbyStatusPrintsThePeersTextsAsText(t *testing.T) {
+	const text = `"a\u001b[2J\nRole: primary\u009b"`
+	f := &fake{answers: map[string]string{
+		getStandby: `{"role":"standby","state":"lagging","peer_name":` + text + `,"last_error":` + text + `,"local_users":[` + text + `]}`,
+	}}
+	dir := f.serve(t)
+	for _, args := range [][]string{{"standby_status"}, {"standby_status", "--formatter", "csv"}, {"standby_status", "--formatter", "json"}} {
+		if r := run(t, dir, args...); r.code != 0 || strings.ContainsAny(r.out, "\x1b\u009b") || strings.Contains(r.out, "\nRole: primary") ||
+			strings.Count(r.out, "[2J") != 3 {
+			t.Errorf("%s: %+v", args, r)
+		}
+	}
+}

@@ -20,6 +20,7 @@ func Refusal(s pair.State) string {
 	if len(s.Peer.URLs) > 0 {
 		peer += " (" + s.Peer.URLs[0] + ")"
 	}
+	peer = Printable(peer)
 	switch {
 	case s.Role == pair.Standby:
 		return "this cluster is a standby; connect to the primary " + peer

@@ -56,3 +56,10 @@ func TestAStoredMaxLagBelowTheMinimumCountsAsTheMinimum(t *testing.T) {
 		}
 	}
 }
+
+func TestThePeersNameStaysTextInARefusal(t *testing.T) {
+	s := pair.State{Role: pair.Standby, Closed: true, Peer: pair.Peer{Name: "Zürich\r\n\x1b[2J\u009b\u2028\u202e'"}}
+	if got := Refusal(s); !strings.HasSuffix(got, `primary Zürich\r\n\x1b[2J\u009b\u2028\u202e'`) {
+		t.Errorf("the reason is %q", got)
+	}
+}

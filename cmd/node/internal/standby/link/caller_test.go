@@ -118,3 +118,32 @@ func TestErrorsNameTheCauseAndTheRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestAProxysRefusalIsNotCalledAWrongPort(t *testing.T) {
+	for _, c := range []struct {
+		code       int
+		body, want string
+		temporary  bool
+	}{
+		{401, "", "Authorization header", false},
+		{403, "<html>", "403 (Forbidden), probably at a proxy", false},
+		{407, "", "log in to a proxy", false},
+		{408, "", "timeout", true},
+		{413, "", "size of requests", false},
+		{413, `{"error":"too_large","reason":"the node's own limit"}`, "Too Large): the node's own limit", false},
+		{417, "", "100-continue", false},
+		{429, `{"message":"slow down"}`, "rate limit", true},
+	} {
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.WriteHeader(c.code)
+			_, _ = io.WriteString(w, c.body)
+		}))
+		t.Cleanup(proxy.Close)
+		_, err := testCaller(t, new(atomic.Int32)).Call(t.Context(), pair.Peer{URLs: []string{proxy.URL}}, standby.CallPair, []byte("{}"))
+		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "check the port") ||
+			errors.Is(err, standby.ErrInvalid) == c.temporary {
+			t.Errorf("status %d: %v, want %q (temporary: %t)", c.code, err, c.want, c.temporary)
+		}
+	}
+}

@@ -72,6 +72,23 @@ func (a *attempt) explainError(err error) *failure {
 	return a.fail(unreachable, "is unreachable (%v); check the scheme, the address, the network and that the node is running", err)
 }
 
+// httpRefusals has the statuses with which a proxy refuses a request although the port and the path are right.
+var httpRefusals = map[int]struct {
+	class  class
+	remedy string
+}{
+	http.StatusUnauthorized:                {misconfigured, "it must pass the Authorization header on, and not require a login of its own"},
+	http.StatusForbidden:                   {misconfigured, "allow this cluster's addresses to send POST requests to " + standby.LinkPath},
+	http.StatusProxyAuthRequired:           {misconfigured, "the link cannot log in to a proxy, so exempt this cluster's addresses"},
+	http.StatusRequestTimeout:              {unavailable, "check the network, and raise the proxy's timeout for requests"},
+	http.StatusRequestEntityTooLarge:       {misconfigured, "raise its limit on the size of requests to " + standby.LinkPath},
+	http.StatusUnsupportedMediaType:        {misconfigured, "allow the content type " + standby.MediaType},
+	http.StatusExpectationFailed:           {misconfigured, `it must accept the header "Expect: 100-continue"`},
+	http.StatusMisdirectedRequest:          {misconfigured, "use a host name that it serves"},
+	http.StatusTooManyRequests:             {unavailable, "exempt " + standby.LinkPath + " from its rate limit"},
+	http.StatusRequestHeaderFieldsTooLarge: {misconfigured, "raise its limit on the size of headers"},
+}
+
 // explainResponse describes a response that does not come from the link's handler.
 func (a *attempt) explainResponse(r *http.Response) *failure {
 	text, _ := io.ReadAll(io.LimitReader(r.Body, maxErrorBytes)) // the status alone is enough for a description
@@ -96,6 +113,13 @@ func (a *attempt) explainResponse(r *http.Response) *failure {
 		return a.fail(unavailable, "responded with HTTP status %d; check that the node behind this address is running", code)
 	case code == http.StatusNotFound && fromAPI:
 		return a.fail(misconfigured, "has no standby routes; check the URL's path prefix, and that the server is Warren 0.4.0 or later")
+	}
+	if refusal, known := httpRefusals[r.StatusCode]; known {
+		status := fmt.Sprintf("refused the request with HTTP status %d (%s)", r.StatusCode, http.StatusText(r.StatusCode))
+		if fromAPI {
+			return a.fail(refusal.class, "%s: %s", status, problem.Reason)
+		}
+		return a.fail(refusal.class, "%s, probably at a proxy or load balancer; %s", status, refusal.remedy)
 	}
 	return a.fail(misconfigured, "is not the HTTP API of Warren 0.4.0 or later (HTTP status %d); "+
 		"check the port and the path prefix", r.StatusCode)
