@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -15,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/internal/mqtt"
+	"github.com/warrenmq/warren/broker/management/internal/standbyapi"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/restore"
@@ -37,11 +39,12 @@ type backupAPI struct {
 	exporter  *transfer.Export
 
 	unreplicated UnreplicatedFunc
+	standby      standbyapi.BackupCheck
 }
 
 func (s *backupAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "GET " + backupPath, Tag: api.Administrator, Cost: api.Total, Handler: s.getBackup, Query: "vhost queue unreplicated",
+		{Match: "GET " + backupPath, Tag: api.Administrator, Cost: api.Total, Handler: s.getBackup, Query: "vhost queue unreplicated allow_incomplete",
 			Response: "", Media: backup.ContentType},
 	}
 }
@@ -56,6 +59,8 @@ const (
 type backupScope struct {
 	vhost, queue string
 	unreplicated bool // only the messages that a fenced cluster's standby lacked
+
+	allowIncomplete bool // a standby need not have a recovery point
 }
 
 // backupContents holds the definitions selected by a backupScope.
@@ -109,9 +114,9 @@ func (scope backupScope) check(c backupContents) error {
 func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 	query := r.URL.Query()
 	for key, values := range query {
-		if key == "unreplicated" {
+		if key == "unreplicated" || key == "allow_incomplete" {
 			if len(values) != 1 || (values[0] != "true" && values[0] != "false") {
-				return scope, "the unreplicated parameter must be true or false"
+				return scope, "the " + key + " parameter must be true or false"
 			}
 			continue
 		}
@@ -119,7 +124,7 @@ func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 			return scope, fmt.Sprintf("invalid query parameter %q; a backup takes at most one vhost and one queue, which must not be empty", key)
 		}
 	}
-	scope = backupScope{query.Get("vhost"), query.Get("queue"), query.Get("unreplicated") == "true"}
+	scope = backupScope{query.Get("vhost"), query.Get("queue"), query.Get("unreplicated") == "true", query.Get("allow_incomplete") == "true"}
 	if scope.queue != "" && scope.vhost == "" {
 		return scope, "the queue parameter requires the vhost parameter"
 	}
@@ -179,6 +184,11 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	if err != nil {
 		return nil, err
 	}
+	if !scope.unreplicated { // only a fenced cluster has unreplicated messages
+		if err := s.standby.Check(ctx, scope.allowIncomplete); err != nil {
+			return nil, err
+		}
+	}
 	s.defs.View(list)
 	if err := scope.check(b.backupContents); err != nil {
 		return nil, err
@@ -212,7 +222,7 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	b.header.Cluster = d.ClusterName
 	b.header.Definitions, err = json.Marshal(d.Exact())
 	if err == nil {
-		err = scope.check(b.backupContents)
+		err = cmp.Or(s.standby.Check(ctx, scope.allowIncomplete), scope.check(b.backupContents)) // a new copy may have begun meanwhile
 	}
 	if err != nil {
 		b.capture.Close()

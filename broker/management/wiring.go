@@ -94,7 +94,7 @@ func (s *Server) wire() error {
 		(&backupAPI{
 			defs: defs, audit: s.audit, mqttStore: cfg.MQTT.Store, mqttFlows: cfg.MQTT.Flows, capture: cfg.Capture, cut: cfg.Cut,
 			restore: cfg.Restore, now: cfg.Core.Clock.Now, version: cfg.Version, timeout: cfg.Timeout,
-			exporter: exporter, unreplicated: cfg.Unreplicated,
+			exporter: exporter, unreplicated: cfg.Unreplicated, standby: standbyapi.BackupCheck{Operator: cfg.StandbyOperator},
 		}).routes(),
 		s.queues.routes(),
 		(&exchangeAPI{defs: defs, peers: peers, operations: operations, queues: s.queues}).routes(),

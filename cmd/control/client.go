@@ -230,11 +230,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 	if err != nil {
 		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
-	for _, warning := range resp.Header.Values("Warning") {
-		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // the node uses warning code 299; ignore other Warning headers, which come from proxies
-			c.Warn(text)
-		}
-	}
+	c.passWarnings(resp)
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return nil, resp.StatusCode, refusalOf(resp, b)
 	}
@@ -299,6 +295,7 @@ func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, erro
 		return nil, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.location, addressed.Err)
 	}
 	if resp.StatusCode == http.StatusOK {
+		c.passWarnings(resp)
 		return resp.Body, nil
 	}
 	defer resp.Body.Close()
@@ -335,4 +332,13 @@ func (c *Client) Tunnel(ctx context.Context, vhost string) (net.Conn, error) {
 		return nil, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
 	return nil, refusalOf(resp, b)
+}
+
+// passWarnings calls Warn for each of the node's warnings in a response.
+func (c *Client) passWarnings(resp *http.Response) {
+	for _, warning := range resp.Header.Values("Warning") {
+		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // the node uses warning code 299; ignore other Warning headers, which come from proxies
+			c.Warn(text)
+		}
+	}
 }

@@ -33,7 +33,7 @@ const wholeQueuesWarning = "the new primary cannot tell which messages it has, s
 	"restore appends them, which loses nothing but can duplicate messages"
 
 func backupCommand() *command {
-	var verify, force, unreplicated bool
+	var verify, force, unreplicated, allowIncomplete bool
 	var queue string
 	var store storeOptions
 	return &command{
@@ -50,6 +50,7 @@ func backupCommand() *command {
 			f.BoolVar(&verify, "verify", false, "check an existing backup (- for standard input) and list its contents, without contacting a node")
 			f.BoolVar(&force, "force", false, "replace an existing file or object")
 			f.BoolVar(&unreplicated, "unreplicated", false, "on a fenced cluster, back up only the messages that its standby had not received")
+			f.BoolVar(&allowIncomplete, "allow-incomplete", false, "back up a standby although its first copy is incomplete")
 			f.StringVar(&queue, "queue", "", "back up the messages of only this queue")
 			store.flags(f)
 			store.uploadFlags(f)
@@ -65,12 +66,17 @@ func backupCommand() *command {
 			if unreplicated {
 				query.Set("unreplicated", "true")
 			}
+			if allowIncomplete {
+				query.Set("allow_incomplete", "true")
+			}
 			object, err := store.locate(c, args[0])
 			switch {
 			case err != nil:
 				return err
 			case verify && unreplicated:
 				return misuse("--verify cannot be combined with --unreplicated.")
+			case verify && allowIncomplete:
+				return misuse("--verify cannot be combined with --allow-incomplete.")
 			case verify && (force || len(query) > 0):
 				return misuse("--verify cannot be combined with --force, --vhost or --queue.")
 			case verify:
@@ -89,6 +95,7 @@ func takeBackup(c *call, path string, object *backupObject, query url.Values, fo
 	if c.node.Client, err = c.find(); err != nil {
 		return err
 	}
+	c.node.Warn = c.out.warn
 	request := control.Path("warren", "backup")
 	if len(query) > 0 {
 		request += "?" + query.Encode()

@@ -247,6 +247,8 @@ var QueryParameters = map[string]parameter{
 	"server_named": {"string", "The value true imports server-named queues instead of ignoring them."},
 	"node":         {"string", "Applies the change only to this node."},
 
+	"allow_incomplete": {"boolean", "Backs up a standby although its first copy is incomplete."},
+
 	"delete_non_durable": {"boolean", "Removes a node even if its non-durable queues have messages."},
 	"wait":               {"boolean", "If false, responds without waiting until the removed node's replicas are rebuilt."},
 
