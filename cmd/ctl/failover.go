@@ -21,23 +21,31 @@ const (
 )
 
 func switchoverCommand() *command {
-	var abort bool
+	var abort, force, yes bool
 	return &command{
-		use: "switchover [--abort]", section: standbySection, tools: inCtl,
+		use: "switchover [--force] [--yes] [--abort]", section: standbySection, tools: inCtl,
 		short: "Makes this standby the primary, and the primary its standby, without losing a message",
 		long: "Run it on the standby, while both clusters are running. The primary closes its client connections, and this cluster " +
 			"copies the last changes and then accepts clients. The old primary follows it without a new copy.\n\n" +
+			"The command first checks the standby's health, the non-durable queues that would be deleted, and the logins that would change. " +
+			"It is refused (exit code 69) if the standby has a resource alarm or unavailable messages. Other findings are warnings. " +
+			"On a terminal, it asks before it deletes queues or changes logins. --dry-run shows the checks, and stops there.\n\n" +
 			"If the switchover is not complete within --timeout, the standby gives up, and the primary accepts clients again once " +
 			"it learns that. The attempt begins when the lag is small. From then on, interrupting the command does not stop it, " +
 			"but --abort does.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&abort, "abort", false, "end a switchover that is in progress, and keep the roles")
+			f.BoolVar(&force, "force", false, "switch over although the standby has a resource alarm or unavailable messages")
+			f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 		},
 		run: func(c *call, _ []string) error {
-			if abort {
+			switch {
+			case abort:
 				return abortSwitchover(c)
+			case c.dryRun:
+				return previewSwitchover(c, force)
 			}
-			return switchover(c)
+			return switchover(c, force, yes)
 		},
 	}
 }
@@ -58,13 +66,16 @@ func promoteCommand() *command {
 	}
 }
 
-func switchover(c *call) error {
+func switchover(c *call, force, yes bool) error {
 	before, err := standbyStatus(c.ctx, c)
 	if err != nil {
 		return err
 	}
-	deadline, _ := c.ctx.Deadline()
-	ctx, cancel := context.WithDeadline(context.WithoutCancel(c.ctx), deadline.Add(switchoverGrace))
+	warn := c.out.distinctWarnings()
+	if err := confirmSwitchover(c, warn, force, yes); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), time.Duration(c.timeout*float64(time.Second))+switchoverGrace)
 	defer cancel()
 	defer context.AfterFunc(c.ctx, func() {
 		if errors.Is(c.ctx.Err(), context.Canceled) {
@@ -72,12 +83,13 @@ func switchover(c *call) error {
 		}
 	})()
 	c.out.banner("Switching over ...")
-	s, err := becomePrimary(ctx, c, before, "switchover", standby.SwitchoverRequest{TimeoutSeconds: c.timeout})
-	if err != nil || c.dryRun {
+	s, err := becomePrimary(ctx, c, before, "switchover", standby.SwitchoverRequest{TimeoutSeconds: c.timeout, Force: force})
+	if err != nil {
 		return err
 	}
+	warnOfChecks(warn, s.Checks)
 	if s.LastError != "" {
-		c.out.warn(s.LastError)
+		warn(s.LastError)
 	}
 	return printOutcome(c, s, "This cluster is the primary, and accepts clients. Its standby is now "+peerOf(s)+".")
 }

@@ -315,7 +315,7 @@ func exampleArguments() map[string][]string {
 		"set_vhost_limits":             {`-p shop '{"max-connections":100,"max-queues":1000}'`, `-p shop '{"max-publish-rate":1000,"max-stored-bytes":1000000000}'`},
 		"set_vm_memory_high_watermark": {"0.6", "absolute 4GiB"},
 		"transfer_leadership":          {"orders n2", "--group 3 n2"},
-		"switchover":                   {"--timeout 120", "--abort"},
+		"switchover":                   {"--dry-run", "--timeout 120", "--abort"},
 		"update_vhost_metadata":        {"shop --tags production,eu"},
 		"wait":                         {"--pid 4242"},
 	}

@@ -13,6 +13,7 @@ import (
 
 const (
 	getStandby = "GET /api/standby"
+	postChecks = `POST /api/standby/switchover {"dry_run":true}`
 
 	unpairedJSON = `{"role":"none","state":"unpaired","serving":true}`
 	copyingJSON  = `{"role":"standby","state":"copying","generation":1,"peer_name":"east","peer_urls":["https://e"],` +
@@ -29,7 +30,7 @@ func TestStandbyCommands(t *testing.T) {
 	const put = `PUT /api/standby {"urls":["https://a","https://b"],"user":"u","password":"hunter2"`
 	for _, c := range []struct {
 		args, status, response string
-		change                 string // the only request besides GET
+		change                 string // the only request that changes something
 		code                   int
 		output                 string
 	}{
@@ -54,6 +55,7 @@ func TestStandbyCommands(t *testing.T) {
 
 		{"switchover -t 90", followingJSON, promotedJSON, `POST /api/standby/switchover {"timeout_seconds":90}`, 0, "is the primary"},
 		{"switchover", followingJSON, followingJSON, `POST /api/standby/switchover {"timeout_seconds":60}`, exitUnavailable, "role standby"},
+		{"switchover --dry-run", promotedJSON, "", "", exitUnavailable, "not a standby"},
 		{"switchover --abort", switchingJSON, followingJSON, "DELETE /api/standby/switchover {}", 0, "remains the standby"},
 		{"switchover --abort", switchingJSON, promotedJSON, "DELETE /api/standby/switchover {}", exitUnavailable, "not aborted"},
 
@@ -79,7 +81,7 @@ func TestStandbyCommands(t *testing.T) {
 			f.answers[words[0]+" "+words[1]] = c.response
 		}
 		r := run(t, f.serve(t), strings.Fields(c.args)...)
-		changes := strings.Join(slices.DeleteFunc(f.asked, func(line string) bool { return strings.HasPrefix(line, "GET ") }), "\n")
+		changes := strings.Join(slices.DeleteFunc(f.asked, func(line string) bool { return strings.HasPrefix(line, "GET ") || line == postChecks }), "\n")
 		if r.code != c.code || changes != c.change || !strings.Contains(r.err+r.out, c.output) || strings.Contains(r.err+r.out, "hunter2") {
 			t.Errorf("%s: %+v after %q, want code %d and %q after %q", c.args, r, changes, c.code, c.output, c.change)
 		}
@@ -96,6 +98,10 @@ func TestSwitchoverReportsTheOutcomeOfARequestThatBreaksOff(t *testing.T) {
 		var posted atomic.Bool
 		r := run(t, serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			status := followingJSON
+			if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "dry_run") {
+				_, _ = io.WriteString(w, status)
+				return
+			}
 			if posted.Load() {
 				status = after
 			}
@@ -121,6 +127,40 @@ func TestStandbyStatusPrintsThePeersTextsAsText(t *testing.T) {
 		if r := run(t, dir, args...); r.code != 0 || strings.ContainsAny(r.out, "\x1b\u009b") || strings.Contains(r.out, "\nRole: primary") ||
 			strings.Count(r.out, "[2J") != 3 {
 			t.Errorf("%s: %+v", args, r)
+		}
+	}
+}
+
+func TestSwitchoverShowsItsChecks(t *testing.T) {
+	const (
+		post    = "POST /api/standby/switchover"
+		warning = `{"role":"primary","serving":true,"checks":[{"subject":"health","result":"ok","text":"fine"},` +
+			`{"subject":"messages","result":"warning","text":"deletes thumbnails"}]}`
+		failed  = `{"role":"primary","serving":true,"checks":[{"subject":"health","result":"failed","text":"disk alarm"}]}`
+		oldNode = `400 {"error":"bad_request","reason":"unknown field"}`
+	)
+	for _, c := range []struct {
+		args, response, change string
+		code                   int
+		once                   string
+	}{
+		{"--dry-run", warning, "", 0, "health (ok): fine\n * messages (warning): deletes thumbnails"},
+		{"--dry-run", failed, "", exitUnavailable, "health (failed): disk alarm"},
+		{"--dry-run --force", failed, "", 0, "health (failed): disk alarm"},
+		{"--dry-run", oldNode, "", 0, "logins (unknown)"},
+		{"--dry-run", `409 {"reason":"not a standby"}`, "", exitUnavailable, "not a standby"},
+		{"", warning, `{"timeout_seconds":60}`, 0, "Warning: deletes thumbnails"},
+		{"--force", failed, `{"timeout_seconds":60,"force":true}`, 0, "Warning: disk alarm"},
+	} {
+		f := &fake{answers: map[string]string{getStandby: followingJSON, post: c.response}}
+		r := run(t, f.serve(t), strings.Fields("switchover "+c.args)...)
+		want := []string{postChecks}
+		if c.change != "" {
+			want = append(want, post+" "+c.change)
+		}
+		posts := slices.DeleteFunc(f.asked, func(line string) bool { return strings.HasPrefix(line, "GET ") })
+		if r.code != c.code || strings.Count(r.err+r.out, c.once) != 1 || !slices.Equal(posts, want) {
+			t.Errorf("%s: %+v after %q, want code %d and %q after %q", c.args, r, posts, c.code, c.once, want)
 		}
 	}
 }

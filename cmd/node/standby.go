@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/queuecopy"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/source"
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -45,6 +46,10 @@ func (b *builder) assembleStandby() {
 	b.unreplicated = b.unreplicatedCapture(caller)
 	b.roles = roles.New(roles.Config{
 		Store: m.Pair(), Caller: caller, Cluster: pairedCluster{b, leaders}, DefaultUser: b.cfg.First.User, Follow: follow.Run,
+		Checker: roles.Checker{
+			Health:     func(ctx context.Context) *health.Cluster { return b.management.Assess(ctx) },
+			NonDurable: pairedCluster{b, leaders}.nonDurable, User: m.User, DefaultPassword: b.cfg.First.Password,
+		},
 		Handlers: map[string]roles.Handler{standby.CallRound: rounds.Serve, standby.CallPositions: b.positionsHandler(leaders)},
 		Logger:   b.cfg.Logger,
 	})

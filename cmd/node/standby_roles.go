@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
@@ -70,6 +71,38 @@ func (c pairedCluster) Groups() []uint64 { return c.b.queueGroupIDs() }
 func (c pairedCluster) Thawed(ctx context.Context, group, epoch uint64) (bool, error) {
 	s, err := c.groups.Status(ctx, group, math.MaxUint64) // no queue has changed after that index
 	return err == nil && !s.Frozen && s.Epoch >= epoch, err
+}
+
+// nonDurable implements roles.Checker.NonDurable.
+func (c pairedCluster) nonDurable(ctx context.Context) (n roles.NonDurable) {
+	var ids []queue.ID
+	names := make(map[queue.ID][2]string)
+	c.b.cluster.Meta.View(func(t *topology.Topology) {
+		for _, vhost := range t.VHosts() {
+			for _, q := range t.Queues(vhost) {
+				if !q.Copied() && !q.Exclusive && !topology.IsReplyQueue(q.Name) {
+					ids, names[q.ID] = append(ids, q.ID), [2]string{vhost, q.Name}
+				}
+			}
+		}
+	})
+	if len(ids) == 0 {
+		return n
+	}
+	peers := nodequery.Client{Broadcast: c.b.roster.AskAll, Logger: c.b.cfg.Logger}
+	responses := peers.Query(ctx, nodequery.Request{Kind: nodequery.Queues, Queues: ids})
+	largest, most := ids[0], uint64(0)
+	for _, response := range responses {
+		for i := range response.Queues {
+			q := &response.Queues[i]
+			messages := q.Ready + q.Unacked + q.Scheduled
+			if n.Messages += messages; messages > most {
+				largest, most = q.Queue, messages
+			}
+		}
+	}
+	n.Queues, n.Partial, n.VHost, n.Name = len(ids), len(responses) < len(c.b.view.Names()), names[largest][0], names[largest][1]
+	return n
 }
 
 // URLs returns a URL for each node that responds, which is that of its TLS listener if it has one.

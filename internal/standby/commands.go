@@ -52,7 +52,32 @@ type FollowRequest struct {
 // SwitchoverRequest starts a planned switchover.
 type SwitchoverRequest struct {
 	TimeoutSeconds float64 `json:"timeout_seconds,omitempty"` // default: 60
+	DryRun         bool    `json:"dry_run,omitempty"`         // only make the checks
+	Force          bool    `json:"force,omitempty"`           // proceed although a check has failed
 }
+
+// Check is one result of the checks that precede a switchover.
+type Check struct {
+	Subject string `json:"subject"`
+	Result  string `json:"result"`
+	Text    string `json:"text"`
+}
+
+// The subjects of checks.
+const (
+	SubjectHealth   = "health"   // of the standby
+	SubjectMessages = "messages" // that are not copied
+	SubjectLogins   = "logins"   // that would change
+	SubjectLevel    = "level"    // whether the old primary can follow
+)
+
+// The results of checks. Only CheckFailed prevents a switchover.
+const (
+	CheckOK      = "ok"
+	CheckUnknown = "unknown"
+	CheckWarning = "warning"
+	CheckFailed  = "failed"
+)
 
 // PromoteRequest promotes a standby or a fenced cluster without its peer.
 type PromoteRequest struct {

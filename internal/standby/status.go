@@ -45,6 +45,8 @@ type Status struct {
 	DivergedAt        *time.Time `json:"diverged_at,omitempty"`        // when this cluster was promoted by force, or closed
 
 	LocalUsers []string `json:"local_users"` // the users that are not copied
+
+	Checks []Check `json:"checks,omitempty"` // only in the response to a switchover
 }
 
 // Describe returns the status of a cluster at the given cluster time.

@@ -35,7 +35,10 @@ func (s *Commands) Routes() []api.Route {
 				"allow_plaintext:boolean overwrite:boolean max_lag_seconds:number",
 		},
 		{Match: "DELETE /api/standby", Tag: admin, Handler: s.forget, Response: status},
-		{Match: "POST /api/standby/switchover", Tag: admin, Handler: s.switchover, Response: status, Body: "timeout_seconds:number"},
+		{
+			Match: "POST /api/standby/switchover", Tag: admin, Handler: s.switchover, Response: status,
+			Body: "timeout_seconds:number dry_run:boolean force:boolean",
+		},
 		{Match: "DELETE /api/standby/switchover", Tag: admin, Handler: s.abort, Response: status},
 		{Match: "POST /api/standby/promote", Tag: admin, Handler: s.promote, Response: status, Body: "force:boolean"},
 	}
@@ -73,7 +76,13 @@ func (s *Commands) switchover(w http.ResponseWriter, r *http.Request, _ api.Para
 		return err
 	}
 	status, err := s.Operator.Switchover(api.LiftLimits(w, r), request)
-	return s.finish(w, r, status, err, "standby.switchover")
+	switch {
+	case request.DryRun && err != nil:
+		return toHTTP(err)
+	case request.DryRun: // changes nothing, so it is not audited
+		return api.Reply(w, status)
+	}
+	return s.finish(w, r, status, err, "standby.switchover", "force", request.Force)
 }
 
 func (s *Commands) abort(w http.ResponseWriter, r *http.Request, _ api.Params) error {

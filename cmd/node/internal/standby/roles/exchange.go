@@ -35,6 +35,8 @@ type exchange struct {
 	CallError string `json:"call_error,omitempty"`
 	// Level, in a response, is the responder's cluster level. Release 0.4.0 omits it.
 	Level uint64 `json:"level,omitempty"`
+	// Uncopied is part of the response to CallBack, which only a standby sends before a switchover. Release 0.4.0 omits it.
+	Uncopied *uncopied `json:"uncopied,omitempty"`
 }
 
 // ask sends the report of s to the peer. It does not act on the response.

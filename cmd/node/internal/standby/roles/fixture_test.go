@@ -16,8 +16,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/link"
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/wait"
@@ -38,6 +40,10 @@ type site struct {
 	recoveries                                       atomic.Int64
 	missingUser                                      string
 	onCall                                           func(name string)
+
+	health     health.Cluster
+	nonDurable NonDurable
+	users      map[string]auth.User
 
 	lock     sync.Mutex
 	state    pair.State
@@ -62,6 +68,7 @@ func (s *site) start(t *testing.T) {
 	caller := link.NewCaller(link.Config{Dial: s.dial})
 	s.Roles = New(Config{
 		Store: s, Caller: caller, Cluster: s, DefaultUser: "guest", Follow: s.copyPrimary, Logger: slog.New(slog.DiscardHandler),
+		Checker:  s.checker(),
 		Handlers: map[string]Handler{standby.CallRound: slowRound},
 	})
 	server := &http.Server{Handler: s}
@@ -73,6 +80,16 @@ func (s *site) start(t *testing.T) {
 		_ = errors.Join(server.Close(), caller.Close())
 		time.Sleep(time.Minute) // ends the abandoned calls
 	})
+}
+
+func (s *site) checker() Checker {
+	return Checker{
+		Health:     func(context.Context) *health.Cluster { return &s.health },
+		NonDurable: func(context.Context) NonDurable { return s.nonDurable },
+		User:       func(name string) (auth.User, bool) { u, exists := s.users[name]; return u, exists },
+
+		DefaultPassword: "default",
+	}
 }
 
 // slowRound responds after 20 s, and then stalls.

@@ -53,6 +53,7 @@ type Config struct {
 	Store   standby.Store
 	Caller  standby.Caller
 	Cluster Cluster
+	Checker Checker
 	// DefaultUser is the cluster's default user. If it exists, it becomes a local user when the cluster joins a pair as the standby.
 	DefaultUser string
 	// Follow copies the primary until ctx ends. It runs while this node leads the meta group of a standby.

@@ -296,7 +296,7 @@ func FuzzServe(f *testing.F) {
 			s := &site{name: "a", state: pair.State{ID: "pair", Role: pair.Primary, Generation: 1, Peer: pair.Peer{ClusterID: "id-b"}}}
 			s.level.Store(int64(level.Fifth))
 			caller := link.NewCaller(link.Config{}) // never dials, because the peer has no URL
-			r := New(Config{Store: s, Cluster: s, Caller: caller, Logger: slog.New(slog.DiscardHandler)})
+			r := New(Config{Store: s, Cluster: s, Checker: s.checker(), Caller: caller, Logger: slog.New(slog.DiscardHandler)})
 			out := httptest.NewRecorder()
 			err := r.Serve(t.Context(), call, bytes.NewReader(data), flusher{out})
 			if err != nil && (out.Body.Len() > 0 || s.Get().Version > 0) {

@@ -68,6 +68,7 @@ func (r *Roles) serveExchange(ctx context.Context, request io.Reader) (response 
 		if _, err := r.ask(ctx, s, false); err != nil {
 			response.CallBackError = err.Error()
 		}
+		response.Uncopied = r.cfg.Checker.describeUncopied(ctx, s.LocalUsers)
 	}
 	return response, nil
 }
