@@ -72,7 +72,7 @@ func switchover(c *call, force, yes bool) error {
 		return err
 	}
 	warn := c.out.distinctWarnings()
-	if err := confirmSwitchover(c, warn, force, yes); err != nil {
+	if err := confirmSwitchover(c, warn, yes); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), time.Duration(c.timeout*float64(time.Second))+switchoverGrace)

@@ -1,6 +1,8 @@
 package ctl
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -54,13 +56,13 @@ func previewSwitchover(c *call, force bool) error {
 }
 
 // confirmSwitchover prints the warnings before any client is closed. It asks only on a terminal, so that scripts keep working.
-func confirmSwitchover(c *call, warn func(string), force, yes bool) error {
+func confirmSwitchover(c *call, warn func(string), yes bool) error {
 	checks, err := switchoverChecks(c)
-	if err != nil {
-		return c.ctx.Err() // the switchover reports the same obstacle, or waits until it has passed and returns its own checks
+	if errors.Is(c.ctx.Err(), context.Canceled) {
+		return c.ctx.Err()
 	}
-	if !force && slices.ContainsFunc(checks, isFailed) {
-		yes = true // the node refuses, and gives the reason
+	if err != nil { // the switchover reports the same obstacle, or waits until it has passed and returns its own checks
+		return c.confirm(yes || !isTerminal(c.tool.In), "The checks could not be made, so non-durable queues may be deleted. Switch over anyway?")
 	}
 	warnOfChecks(warn, checks)
 	harms := slices.ContainsFunc(checks, func(check standby.Check) bool {

@@ -40,7 +40,7 @@ standby:
   ownUrls: [] # management URLs at which the primary can reach this release
   existingSecret: "" # a Secret with the keys username and password, of a user of the primary with the tag standby
   caKey: "" # the key in that Secret, such as ca.crt, of the CA certificates that verify both clusters; if empty, the system's
-  maxLag: "" # the lag, such as 5m, at which the primary blocks publishers; if empty, never
+  maxLag: "" # the lag, such as 5m and at least 5s, at which the primary blocks publishers; if empty, never
   allowPlaintext: false # permit http:// URLs, which send the password and all messages unencrypted
 
 # An S3-compatible store for the older messages of tiered streams. See docs/operate/tiering.md.

@@ -51,7 +51,7 @@ type listing struct {
 	unordered bool   // whether the store has broken the order of keys, without which a listing cannot be resumed
 }
 
-// resume reads the objects after l.last.
+// resume reads the objects after l.last. That needs sorted keys. A store that does not sort them reveals it within a page of List's size.
 func (l *listing) resume() error {
 	options := minio.ListObjectsOptions{Prefix: l.name(l.key), StartAfter: l.last, Recursive: true, MaxKeys: l.pageSize, FetchOwner: new(false)}
 	count, earlier := 0, ""
