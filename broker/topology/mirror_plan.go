@@ -58,9 +58,7 @@ func PlanMirror(standby, primary *Topology, o MirrorOptions) (batches []MirrorBa
 		}
 	}
 	p.matchParameters()
-	if p.putQueues(); p.kept {
-		p.liftLimits()
-	}
+	p.putQueues()
 	for _, name := range primary.VHosts() {
 		p.putRoutes(name)
 	}
@@ -248,9 +246,10 @@ func (p *mirrorPlan) matchPolicies(have, want *vhost) {
 			}
 		}
 	}
-	if len(changes) > 0 && !p.Remove && !p.harmlessPolicies(have, want) {
-		p.postponedPolicies[have.name], p.kept = true, true
-		return
+	if all := len(changes); all > 0 && !p.Remove {
+		if changes = earlyPolicies(have, want, changes); len(changes) < all {
+			p.postponedPolicies[have.name], p.kept = true, true
+		}
 	}
 	p.addPolicies(have.name, changes)
 }
@@ -304,7 +303,8 @@ func (p *mirrorPlan) putQueues() {
 			s.group = q.Group
 			p.add(s)
 		case old != nil && (q.Hidden() || sameStep(putQueue{*old}, putQueue{q})):
-		case old == nil, p.Remove, !p.postponedPolicies[q.VHost] && harmless(p.have.Settings(old), p.have.Settings(&q)):
+		case old == nil, p.Remove, !p.postponedPolicies[q.VHost] && harmless(p.have.Settings(old), p.have.Settings(&q)),
+			discardsMore(p.have.Settings(old), p.have.Settings(&q)):
 			p.add(putQueue{q})
 		default:
 			p.kept = true

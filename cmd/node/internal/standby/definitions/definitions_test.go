@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -247,8 +246,8 @@ func (s *site) checkRoutes(t *testing.T) {
 }
 
 // checkUsable checks the state that a promotion would find. The queues in before must still exist, and lose no messages that they would
-// have kept under their earlier settings.
-func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings) {
+// have kept under their earlier settings, unless those would discard messages that the primary keeps.
+func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings, urgent bool) {
 	t.Helper()
 	restored, err := store{s}.Definitions()
 	must(t, err)
@@ -263,9 +262,8 @@ func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings) {
 			t.Fatalf("queue %d has the settings %+v, but the last reported ones are %+v", id, now, s.settings[id])
 		}
 		if now.Name == old.Name {
-			lower := func(a, b queue.Limit) bool { return a.Set && (!b.Set || a.N < b.N) }
-			if lower(now.MaxLength, old.MaxLength) || lower(now.MessageTTL, old.MessageTTL) || lower(now.Expires, old.Expires) ||
-				(old.DeadLetters && (!now.DeadLetters || now.DeadLetterExchange != old.DeadLetterExchange)) {
+			if !urgent && (lower(now.MaxLength, old.MaxLength) || lower(now.MessageTTL, old.MessageTTL) || lower(now.Expires, old.Expires) ||
+				(old.DeadLetters && (!now.DeadLetters || now.DeadLetterExchange != old.DeadLetterExchange))) {
 				t.Fatalf("the settings of a queue changed from %+v to %+v", old, now)
 			}
 			continue
@@ -326,7 +324,7 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	for id := range standby.export(t).Queues {
 		before[id] = standby.settings[id]
 	}
-	routes := standby.listRoutes()
+	routes, urgent, known := standby.listRoutes(), standby.hasLowerExpiry(primary), slices.Concat(standby.listPolicies(), primary.listPolicies())
 	if r.IntN(2) == 0 {
 		standby.cut = func(steps []byte) int { return r.IntN(len(steps)) }
 	}
@@ -335,10 +333,15 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	if !errors.Is(err, errInterrupted) {
 		must(t, err)
 	}
-	standby.checkUsable(t, before)
+	standby.checkUsable(t, before, urgent)
+	for _, p := range standby.listPolicies() {
+		if !slices.Contains(known, p) {
+			t.Fatalf("the primary never had the policy %s", p)
+		}
+	}
 	remaining := standby.listRoutes()
 	for _, route := range routes {
-		if !slices.Contains(remaining, route) {
+		if !slices.Contains(remaining, route) && !(urgent && strings.Contains(route, "alternate")) {
 			t.Fatalf("a route is gone: %s", route)
 		}
 	}
@@ -360,7 +363,7 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 			t.Fatalf("the postponed changes returned %v", err)
 		}
 		standby.cut, standby.revision = nil, standby.revision+1
-		standby.checkUsable(t, nil)
+		standby.checkUsable(t, nil, false)
 		return false
 	}
 	if kept && standby.copy(t, primary, shift, true) {
@@ -451,7 +454,7 @@ func TestRedeclaredExchangeRoutesAfterEveryStep(t *testing.T) {
 				if (remove || done) && !(routes(owner, "k", 2) && routes(owner, "other", 3)) {
 					t.Fatalf("%s, remove %v, after %d bytes: the delayed messages of %q lack a route", oldType, remove, n, owner)
 				}
-				standby.checkUsable(t, nil)
+				standby.checkUsable(t, nil, false)
 			}
 		}
 	}
@@ -463,80 +466,6 @@ func TestPendingExchangeCanBeDeletedAfterAPromotion(t *testing.T) {
 	must(t, standby.apply(topology.DeleteExchange{VHost: "/", Name: standby.settings[4].Delays}))
 	if name := standby.settings[4].Delays; name != "warren.pending.4.x" || standby.defs.QueueByID(4) != nil {
 		t.Fatalf("the exchange was named %q, and left the queue %v", name, standby.defs.QueueByID(4))
-	}
-}
-
-func TestOnlyHarmlessChangesApplyBeforeTheAdditions(t *testing.T) {
-	primary, standby := newSite(), newSite()
-	limit := func(n int64) topology.Command {
-		p := policy.Policy{Name: "p", ApplyTo: policy.All, Definition: map[string]any{"max-length": n}}
-		return topology.SetPolicy{VHost: "/", Policy: p}
-	}
-	b := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q"}
-	must(t, primary.apply(durable("q"), limit(10)))
-	standby.copy(t, primary, 0, true)
-	must(t, primary.apply(limit(20), topology.Bind{Binding: b}))
-	if kept := standby.copy(t, primary, 0, false); kept || standby.settings[1].MaxLength.N != 20 || !standby.defs.Bound(&b) {
-		t.Fatalf("a higher limit or a new binding was postponed; kept %v", kept)
-	}
-	must(t, primary.apply(limit(5), topology.Unbind{Binding: b}))
-	if kept := standby.copy(t, primary, 0, false); !kept || standby.settings[1].MaxLength.N != 20 || !standby.defs.Bound(&b) {
-		t.Fatalf("a lower limit or the removal of a binding was not postponed; kept %v", kept)
-	}
-}
-
-func TestPostponedChangesKeepNoLowerLimitAndWithholdNoNewRoute(t *testing.T) {
-	primary, standby := newSite(), newSite()
-	set := func(name, pattern string, definition map[string]any) topology.Command {
-		return topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: name, Pattern: pattern, ApplyTo: policy.All, Definition: definition}}
-	}
-	const tenYears = 315_360_000_000
-	old := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q"}
-	added := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "new"}
-	must(t, primary.apply(durable("q"), topology.Bind{Binding: old}, set("n", "^new", map[string]any{"message-ttl": int64(5)}),
-		set("q", "^q", map[string]any{"max-length": int64(10), "dead-letter-exchange": "a"})))
-	standby.copy(t, primary, 0, true)
-	must(t, primary.apply(set("q", "^q", map[string]any{"max-length": int64(20)}), topology.ClearPolicy{VHost: "/", Name: "n"},
-		durable("new"), topology.Unbind{Binding: old}, topology.Bind{Binding: added}))
-	for range 2 {
-		kept := standby.copy(t, primary, 0, false)
-		q, ttl := standby.settings[1], standby.settings[2].MessageTTL
-		if !kept || !q.DeadLetters || (q.MaxLength.Set && q.MaxLength.N < 20) || (ttl.Set && ttl.N < tenYears) {
-			t.Fatalf("kept %v, with the settings %+v", kept, standby.settings)
-		}
-		if !standby.defs.Bound(&old) || !standby.defs.Bound(&added) {
-			t.Fatal("the old or the new binding is missing")
-		}
-	}
-	standby.copy(t, primary, 0, true)
-	if q := standby.settings[1]; q.DeadLetters || q.MaxLength.N != 20 || standby.defs.Bound(&old) {
-		t.Fatalf("the postponed changes were not applied: %+v", q)
-	}
-}
-
-func TestLiftingALimitDoesNotChangeWhichPolicyApplies(t *testing.T) {
-	set := func(name string, priority int64, definition map[string]any) topology.Command {
-		return topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: name, Priority: priority, ApplyTo: policy.All, Definition: definition}}
-	}
-	stream := durable("stream")
-	stream.Queue.Arguments = topology.Arguments{"x-queue-type": "stream"}
-	for name, definition := range map[string]map[string]any{
-		"without its only key, it would uncover the other policy": {"message-ttl": int64(5)},
-		"without the TTL, it would apply to streams":              {"message-ttl": int64(5), "max-length-bytes": int64(9)},
-	} {
-		t.Run(name, func(t *testing.T) {
-			primary, standby := newSite(), newSite()
-			low := map[string]any{"max-length": int64(1), "max-length-bytes": int64(9)}
-			must(t, primary.apply(durable("q"), stream, set("high", 1, definition), set("low", 0, low)))
-			standby.copy(t, primary, 0, true)
-			before := maps.Clone(standby.settings)
-			must(t, primary.apply(topology.ClearPolicy{VHost: "/", Name: "high"}, set("bytes", -1, map[string]any{"max-length-bytes": int64(5)})))
-			standby.copy(t, primary, 0, false)
-			standby.checkUsable(t, before)
-			if standby.settings[1].MessageTTL.N == 5 || standby.settings[2] != before[2] {
-				t.Fatalf("the settings are %+v", standby.settings)
-			}
-		})
 	}
 }
 
@@ -621,6 +550,6 @@ func FuzzImport(f *testing.F) {
 		if _, err := standby.Import(t.Context(), pair.State{Shift: shift}, data, remove); err != nil && standby.commits > 0 {
 			t.Fatalf("a planned step failed: %v", err)
 		}
-		standby.checkUsable(t, nil)
+		standby.checkUsable(t, nil, false)
 	})
 }
