@@ -64,6 +64,9 @@ func (s *State) applyFreeze(c Freeze) Result {
 	if before.Frozen && c.ForcedEpoch > max(before.Epoch, c.CopyEpoch) {
 		s.promote()
 	}
+	if before.Frozen && !c.Frozen && s.level >= level.Sixth {
+		s.noteExcess()
+	}
 	if c.Frozen { // no deletion can begin or fail from here on, and a seal would keep the copy out
 		for _, id := range slices.Sorted(slices.Values(s.Unfinished())) {
 			s.on(id, s.unseal)
@@ -101,27 +104,12 @@ func (s *State) applyFrozen(m moment, c Command) Result {
 		s.freeze.Damaged = true
 		return s.apply(m, c)
 	}
-	if !recordsLoss(c) {
+	if _, retained := c.(LoseRetained); !retained && lossIn(c) == 0 {
 		return Result{Status: ReadOnly}
 	}
-	result := s.apply(m, c)
+	result := s.applyRecordingLosses(m, c)
 	s.freeze.Damaged = s.freeze.Damaged || result.Count > 0
 	return result
-}
-
-// recordsLoss reports whether a command removes messages that no replica can read any more.
-func recordsLoss(c Command) bool {
-	switch c := c.(type) {
-	case Settle:
-		return c.Kind == Corrupt || c.Kind == lostInRecovery
-	case DropScheduled:
-		return c.As == DiscardedCorrupt || c.As == DiscardedInRecovery
-	case DropDeadLetters:
-		return c.As == DeadLetterCorrupt || c.As == DeadLetterInRecovery
-	case LoseRetained, LoseSegment, GiveUpSegment:
-		return true
-	}
-	return false
 }
 
 // hasFreeze is set in a snapshot's level if the group has applied a Freeze. The encoding is:

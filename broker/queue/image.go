@@ -38,6 +38,10 @@ type queueImage struct {
 	mark, bytes uint64
 	presettled  Range
 
+	// Only a Recording sets these fields.
+	lost    [listKinds][]Range
+	trimmed uint64 // the number of a stream's messages that retention has removed; 0 below level 6
+
 	segments     []Segment
 	queued, dead listImage
 	schedule     *schedule // nil if no message was ever scheduled

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // leveled is implemented by commands that may require a cluster level above 1.
@@ -66,6 +67,9 @@ func (s *State) appendLevel(dst []byte) []byte {
 	if s.level >= level.Fifth && s.segments.Last > 0 {
 		dst = s.segments.History.Append(dst)
 	}
+	if s.level >= level.Sixth {
+		dst = s.appendExcess(s.appendLosses(s.lineage.Append(dst)))
+	}
 	if s.level >= level.Trial {
 		dst = s.trial.append(dst)
 	}
@@ -110,6 +114,11 @@ func (s *State) restoreLevel(r *reader) error {
 	}
 	if s.level >= level.Fifth && s.segments.Last > 0 {
 		s.segments.History.Restore(&r.Reader)
+	}
+	if s.level >= level.Sixth {
+		s.lineage = lineage.Read(&r.Reader)
+		s.restoreLosses(r)
+		s.restoreExcess(r)
 	}
 	if s.level >= level.Trial {
 		s.trial.restore(r)

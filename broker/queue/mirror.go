@@ -48,6 +48,7 @@ const (
 	stepSetModifications
 	stepSetDelivery
 	stepSetOffsets
+	stepCountTrimmed
 )
 
 // maxMirroredNumber leaves room for the numbers that a copy assigns after a promotion.
@@ -56,7 +57,14 @@ const maxMirroredNumber = MaxRestoredSeq
 func (mirror) command() {}
 
 // Level returns the lowest level that supports the command.
-func (mirror) Level() uint64 { return level.Fifth }
+func (c mirror) Level() uint64 { return stepLevel(c.step) }
+
+func stepLevel(step mirrorStep) uint64 {
+	if _, is := step.(*countTrimmed); is {
+		return level.Sixth
+	}
+	return level.Fifth
+}
 
 func (c mirror) carry(m Carried) Command { c.messages = m; return c }
 func (c mirror) carried() Carried        { return c.messages }
@@ -89,6 +97,8 @@ func (r *reader) mirrorStep() mirrorStep {
 		return r.setDelivery()
 	case stepSetOffsets:
 		return &setOffsets{r.namedValues(MaxStoredOffsets)}
+	case stepCountTrimmed:
+		return &countTrimmed{first: r.numberAfter(0), messages: r.numberAfter(0)}
 	}
 	r.Fail()
 	return nil
@@ -145,7 +155,9 @@ func (s *State) applyMirror(m moment, c mirror) Result {
 }
 
 // A piece is the level u8 that defines its encoding, a step, and the encoded messages of that step.
-func appendPiece(dst []byte, step mirrorStep) []byte { return step.append(append(dst, level.Fifth)) }
+func appendPiece(dst []byte, step mirrorStep) []byte {
+	return step.append(append(dst, byte(stepLevel(step))))
+}
 
 const (
 	// mirrorBatchBytes is the size at which a MirrorBuilder is full.
@@ -176,15 +188,16 @@ type mirrorSection struct{ index, ordinals, pieces uint32 }
 
 // Add checks an untrusted piece and copies it into the batch, which must not be full. After an error, the builder must not be used.
 func (b *MirrorBuilder) Add(to ID, piece []byte) error {
-	if len(piece) > 0 && piece[0] > level.Fifth {
+	if len(piece) > 0 && piece[0] > level.Sixth {
 		return fmt.Errorf("%w: a piece of level %d", ErrVersion, piece[0])
 	}
 	head := piece[:min(len(piece), maxStepBytes)]
 	r := newReader(head)
-	if r.Byte() != level.Fifth || to == 0 || len(piece) > MaxBatchBytes/2 {
+	written := uint64(r.Byte())
+	c := mirror{queue: to, step: r.mirrorStep()}
+	if written != c.Level() || to == 0 || len(piece) > MaxBatchBytes/2 {
 		return malformed("head of a piece")
 	}
-	c := mirror{queue: to, step: r.mirrorStep()}
 	size := len(head) - r.Len()
 	add, _ := c.step.(*addMessages)
 	switch {

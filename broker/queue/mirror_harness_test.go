@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -185,6 +186,10 @@ type site struct {
 	groups []*siteGroup
 	shift  ID
 	epoch  uint64
+
+	// These fields shape the rounds of a primary.
+	share              uint64
+	early, streamsOnly bool
 }
 
 func newSite(t testing.TB, now *time.Time, groups int, shift ID, queues []Settings) *site {
@@ -241,18 +246,22 @@ func (s *site) capture(to *site, since []uint64, between func()) (pieces []siteP
 		between()
 		for _, id := range changed {
 			if copyGroup, copyID := to.find(id - s.shift); err == nil {
-				_, err = recordings[i].Select(id, copyGroup.state.Queue(copyID).Position())
+				_, err = recordings[i].Select(id, copyGroup.state.PositionOf(copyGroup.state.Queue(copyID)))
 			}
 		}
-		if err == nil {
-			err = recordings[i].Additions(g, emit)
+		for more := 1; err == nil && more > 0 && !s.early; {
+			more, err = recordings[i].AdditionsUpTo(cmp.Or(s.share, math.MaxUint64), g, emit)
 		}
 		if err != nil {
 			g.t.Fatal(err)
 		}
 	}
 	for i, g := range s.groups {
-		if err := recordings[i].Removals(emit); err != nil {
+		removals := recordings[i].Removals
+		if s.early {
+			removals = func(emit func(ID, []byte) error) error { return recordings[i].EarlyRemovals(s.streamsOnly, emit) }
+		}
+		if err := removals(emit); err != nil {
 			g.t.Fatal(err)
 		}
 	}

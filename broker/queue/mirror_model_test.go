@@ -334,6 +334,7 @@ func TestMirrorKeepsThePromisesAtEveryPiece(t *testing.T) {
 		pieceBytes = []int{1, 100, 1 << 18}[rng.IntN(3)]
 		m := newPairModel(t, rng)
 		for range 25 {
+			m.site.share = []uint64{0, 1, 200}[rng.IntN(3)]
 			m.randomRound()
 		}
 	}

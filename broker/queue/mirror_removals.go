@@ -17,24 +17,13 @@ type keepLive struct {
 }
 
 func (c *keepLive) append(dst []byte) []byte {
-	dst = varint.AppendUvarints(append(dst, stepKeepLive, byte(c.kind)), c.after, c.through-c.after, uint64(len(c.live)))
-	last := c.after
-	for _, r := range c.live {
-		dst, last = appendRangeAfter(dst, last, r), r.Last
-	}
-	return dst
+	return appendAscending(varint.AppendUvarints(append(dst, stepKeepLive, byte(c.kind)), c.after, c.through-c.after), c.after, c.live)
 }
 
 func (r *reader) keepLive() *keepLive {
 	c := &keepLive{kind: r.listKind(), after: r.numberAfter(0)}
 	c.through = r.numberAfter(c.after)
-	c.live = make([]Range, r.Count(2))
-	last := c.after
-	for i := range c.live {
-		c.live[i] = r.rangeAfter(last)
-		last = c.live[i].Last
-	}
-	if last > c.through {
+	if c.live = r.ascending(c.after); len(c.live) > 0 && c.live[len(c.live)-1].Last > c.through {
 		r.Fail()
 	}
 	return c
@@ -98,7 +87,7 @@ func (c *keepLive) applyTo(q *Queue, s *State, m moment, _ *mirror) Status {
 }
 
 // trimStream applies the source's retention. The copy has its own segments and removes each as a whole, so it may keep older messages. It
-// also keeps messages that the source has lost. A former source may start later than its new source, so only a range is checked.
+// also keeps messages that the source has lost; see losses. A former source may start later than its new source, so only a range is checked.
 //
 //	first uv, mark uv, checked.First uv, checked.Last uv, messages uv
 type trimStream struct {
@@ -128,6 +117,34 @@ func (c *trimStream) applyTo(q *Queue, s *State, m moment, _ *mirror) Status {
 	}
 	if q.mark = c.mark; q.First() < c.first {
 		s.purge(m, q, Purge{Through: c.first - 1})
+	}
+	return Applied
+}
+
+// countTrimmed adds the messages that retention removed before they were copied to a stream's ledger. State.RemovedBetween needs them to
+// tell how many messages a consumer has missed. The step needs level 6.
+//
+//	first uv, messages uv
+type countTrimmed struct {
+	first    uint64 // where the source starts
+	messages uint64 // all that the source's retention has removed
+}
+
+func (c *countTrimmed) append(dst []byte) []byte {
+	return varint.AppendUvarints(append(dst, stepCountTrimmed), c.first, c.messages)
+}
+
+func (c *countTrimmed) applyTo(q *Queue, _ *State, m moment, _ *mirror) Status {
+	if !q.settings.Stream {
+		return Stale
+	}
+	known := q.Messages() - q.MessagesFrom(c.first) // these are counted when their segment goes
+	if q.counts != nil {
+		known += q.counts[DiscardedRetention]
+	}
+	if c.messages > known {
+		q.account(m, CountStored, c.messages-known)
+		q.account(m, DiscardedRetention, c.messages-known)
 	}
 	return Applied
 }

@@ -24,11 +24,16 @@ type Position struct {
 const maxPositionWindows = 1024
 
 // Position returns what the queue has received, if it is a copy. It is equally valid for a source that becomes a copy.
-func (q *Queue) Position() Position {
+func (q *Queue) Position() Position { return q.position(losses{}) }
+
+// PositionOf is like Queue.Position, but lets the source find out that a stream has lost its oldest messages.
+func (s *State) PositionOf(q *Queue) Position { return q.position(s.losses[q.id]) }
+
+func (q *Queue) position(l losses) Position {
 	p := Position{Next: q.next, Scheduled: q.LastScheduled(), DeadLetter: q.died}
 	var first uint64
 	if q.settings.Stream {
-		first = q.First()
+		first = q.retainedFrom(l)
 	}
 	if first == 0 && q.DeduplicationIDs() == 0 {
 		return p

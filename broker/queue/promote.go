@@ -69,10 +69,7 @@ func (s *State) appendPromoted(dst []byte) []byte {
 func (r *reader) readPromoted() {
 	before := ID(0)
 	for range r.Count(4) {
-		id := ID(r.Uvarint())
-		if id <= before {
-			r.Fail()
-		}
+		id := r.idAfter(before)
 		put(&r.promoted, id, &promotedPosition{next: r.Uvarint(), scheduled: r.Uvarint(), deadLetter: r.Uvarint()})
 		before = id
 	}

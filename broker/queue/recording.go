@@ -6,6 +6,9 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // Each replica notes the log index at which a queue, or one kind of its state, last changed. These indexes are not replicated, and are zero
@@ -42,6 +45,9 @@ func (s *State) ChangedAfter(since uint64) iter.Seq[*Queue] {
 	}
 }
 
+// Lineage returns the identity of the entries that the state has applied since level 6. The caller must not modify or retain it.
+func (s *State) Lineage() *lineage.History { return &s.lineage }
+
 // ErrCopyAhead means that the copy of a queue has numbers that its source has not assigned.
 var ErrCopyAhead = errors.New("the copy is ahead of its source")
 
@@ -52,6 +58,7 @@ var ErrCopyAhead = errors.New("the copy is ahead of its source")
 type Recording struct {
 	state *State
 	since uint64
+	level uint64 // of the state at the start; no piece needs a higher one
 
 	uncopied      []*Queue // changed before the start; Copy or their next change copies them
 	queues        map[ID]*recordedQueue
@@ -61,6 +68,7 @@ type Recording struct {
 	copiedBytes   int        // memory of the rest
 
 	selected []*recordedQueue
+	unsent   []*recordedQueue // the selected queues with additions that are not emitted yet
 }
 
 // recordedQueue is one queue of a Recording.
@@ -90,7 +98,7 @@ var maxRecordedBytes = 32 << 20 // tests lower it
 
 // Record starts a Recording of the queues that change after the log index since; see ChangedAfter. The caller must end it.
 func (s *State) Record(since uint64) *Recording {
-	r := &Recording{state: s, since: since, queues: make(map[ID]*recordedQueue), deadLettering: make(map[ID]struct{})}
+	r := &Recording{state: s, since: since, level: s.level, queues: make(map[ID]*recordedQueue), deadLettering: make(map[ID]struct{})}
 	r.uncopied = slices.Collect(s.ChangedAfter(since))
 	if s.totals.DeadLetters > 0 {
 		for _, q := range s.holding {
@@ -128,7 +136,11 @@ func (r *Recording) keep(q *Queue) {
 		return
 	}
 	recorded := &recordedQueue{id: q.id, source: q, start: q.image(r.since, true), removes: changedAfter(q.changed, r.since)}
-	recorded.start.presettled = r.presettled[q.id].Range
+	im, lost := &recorded.start, r.state.losses[q.id]
+	im.presettled, im.lost, im.first = r.presettled[q.id].Range, lost.ranges, q.retainedFrom(lost)
+	if q.counts != nil && r.level >= level.Sixth {
+		im.trimmed = q.counts[DiscardedRetention]
+	}
 	r.queues[q.id] = recorded
 	r.copiedBytes += recordedQueueBytes + recorded.start.memory()
 }
@@ -205,5 +217,8 @@ func (r *Recording) Select(id ID, p Position) (bytes uint64, err error) {
 	q.copy = position
 	q.copy.messages, q.copy.bytes = q.lacking()
 	r.selected = append(r.selected, q)
+	if q.copy.last != q.cut.last {
+		r.unsent = append(r.unsent, q)
+	}
 	return q.copy.bytes, nil
 }

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
@@ -25,27 +26,46 @@ const (
 	segmentReadBytes = 1 << 20
 )
 
-var errInsideSubBatch = fmt.Errorf("%w: it ends inside a sub-batch", ErrCopyAhead)
+var (
+	errInsideSubBatch = fmt.Errorf("%w: it ends inside a sub-batch", ErrCopyAhead)
+	errShareUsed      = errors.New("the queue has used its share")
+)
 
 var pieceBytes = 256 << 10 // the usual limit for a piece; tests lower it
 
 // Additions emits the messages that the selected copies lack. Any prefix of the pieces is safe to apply. A piece is valid only until emit
 // returns.
 func (r *Recording) Additions(bodies RecordedBodies, emit func(id ID, piece []byte) error) error {
-	w := additionWriter{log: logReader{bodies: bodies}, emit: emit}
-	for queues := r.selected; len(queues) > 0; {
-		n := smallQueues(queues)
-		if err := w.log.prefetch(queues[:n]); err != nil {
-			return err
+	_, err := r.AdditionsUpTo(math.MaxUint64, bodies, emit)
+	return err
+}
+
+// AdditionsUpTo is like Additions, but stops each queue after about share bytes, or one message. It returns the number of queues that have
+// more, with which the next call continues. The queues that fit in their share come first.
+func (r *Recording) AdditionsUpTo(share uint64, bodies RecordedBodies, emit func(id ID, piece []byte) error) (unfinished int, err error) {
+	w := additionWriter{log: logReader{bodies: bodies}, emit: emit, share: share}
+	var small, large []*recordedQueue
+	for _, q := range r.unsent {
+		if q.copy.bytes <= share {
+			small = append(small, q)
+		} else {
+			large = append(large, q)
 		}
-		for _, q := range queues[:n] {
-			if err := w.writeQueue(q); err != nil {
-				return err
-			}
-		}
-		queues = queues[n:]
 	}
-	return nil
+	for len(small) > 0 {
+		n := smallQueues(small)
+		if err := w.writeQueues(small[:n]); err != nil {
+			return 0, err
+		}
+		small = small[n:]
+	}
+	for i := range large {
+		if err := w.writeQueues(large[i : i+1]); err != nil {
+			return 0, err
+		}
+	}
+	r.unsent = slices.DeleteFunc(r.unsent, func(q *recordedQueue) bool { return q.copy.last == q.cut.last })
+	return len(r.unsent), nil
 }
 
 // smallQueues returns how many queues from the start of the list fit in prefetchBytes together, but at least 1.
@@ -256,8 +276,10 @@ type additionWriter struct {
 	log   logReader
 	emit  func(ID, []byte) error
 	space []byte // for reading segments
+	share uint64 // the limit for one queue
 
 	queue    ID
+	sent     uint64      // the size of the queue's messages so far
 	step     addMessages // step.through is the last number that was added
 	messages []byte
 	ordinals int
@@ -265,25 +287,49 @@ type additionWriter struct {
 	piece    []byte
 }
 
-func (w *additionWriter) writeQueue(q *recordedQueue) error {
-	for kind := range listKinds {
-		after := q.copy.last[kind]
-		if after == q.cut.last[kind] {
-			continue
-		}
-		w.queue, w.step = q.id, addMessages{kind: kind, after: after, through: after, spans: w.step.spans[:0]}
-		for i := 0; kind == queuedList && i < len(q.start.segments); i++ {
-			if err := w.addSegment(&q.start.segments[i]); err != nil {
+func (w *additionWriter) writeQueues(queues []*recordedQueue) error {
+	if err := w.log.prefetch(queues); err != nil {
+		return err
+	}
+	for _, q := range queues {
+		w.queue, w.sent = q.id, 0
+		for kind := range listKinds {
+			if err := w.writeList(q, kind); err != nil {
 				return err
 			}
 		}
-		for a := range q.additions(kind) {
-			if err := w.addFromLog(&a); err != nil {
-				return err
-			}
-		}
+		q.copy.bytes -= min(w.sent, q.copy.bytes)
+	}
+	return nil
+}
+
+// writeList emits what fits in the queue's share, and advances the position of the copy.
+func (w *additionWriter) writeList(q *recordedQueue, kind listKind) error {
+	after := q.copy.last[kind]
+	if after == q.cut.last[kind] {
+		return nil
+	}
+	w.step = addMessages{kind: kind, after: after, through: after, spans: w.step.spans[:0]}
+	switch err := w.addList(q, kind); {
+	case err == nil:
 		w.step.through = max(w.step.through, q.cut.last[kind]) // the remaining numbers were settled before the start, or never used
-		if err := w.flush(); err != nil {
+	case !errors.Is(err, errShareUsed):
+		return err
+	case w.step.through == w.step.after:
+		return nil
+	}
+	q.copy.last[kind] = min(w.step.through, q.cut.last[kind])
+	return w.flush()
+}
+
+func (w *additionWriter) addList(q *recordedQueue, kind listKind) error {
+	for i := 0; kind == queuedList && i < len(q.start.segments); i++ {
+		if err := w.addSegment(&q.start.segments[i]); err != nil {
+			return err
+		}
+	}
+	for a := range q.additions(kind) {
+		if err := w.addFromLog(&a); err != nil {
 			return err
 		}
 	}
@@ -359,6 +405,10 @@ func (w *additionWriter) addArchived(s *Segment, seq uint64, at int64, m *Messag
 }
 
 func (w *additionWriter) add(span mirrorSpan, m *Message) error {
+	if w.sent > 0 && w.sent >= w.share {
+		return errShareUsed
+	}
+	w.sent += uint64(m.PayloadSize()) + spanBytes
 	if len(w.step.spans) > 0 && len(w.messages)+m.PayloadSize()+4*w.ordinals+spanBytes*len(w.step.spans) > pieceBytes {
 		if err := w.flush(); err != nil {
 			return err

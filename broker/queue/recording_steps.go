@@ -83,7 +83,26 @@ func inPieces[T any](items iter.Seq[T], size func(*T) int, flush func(part []T, 
 // Removals emits the state that makes the selected copies drop or change messages, or a consumer skip them: each queue's deduplication
 // state at the cut, and then the rest as of the start. The pieces are safe to apply only after the additions of all groups. That includes
 // the deduplication state, because a message that it covers may have moved on to another group. A piece is valid only until emit returns.
-func (r *Recording) Removals(emit func(id ID, piece []byte) error) (err error) {
+func (r *Recording) Removals(emit func(id ID, piece []byte) error) error {
+	return r.emitSteps(emit, (*recordedQueue).deduplicationSteps, (*recordedQueue).removalSteps)
+}
+
+// EarlyRemovals replaces Additions and Removals for copies that have no space. It emits the removals of the messages that the copies
+// already have. A message that has moved to another queue can then be in neither copy. With streamsOnly, it emits only retention.
+func (r *Recording) EarlyRemovals(streamsOnly bool, emit func(id ID, piece []byte) error) error {
+	return r.emitSteps(emit, func(q *recordedQueue, yield func(mirrorStep) bool) {
+		im, last := &q.start, q.copy.last
+		switch n := last[queuedList]; {
+		case !q.removes:
+		case im.settings.Stream:
+			yield(&trimStream{first: min(im.first, n+1), mark: min(im.mark, n), checked: Range{First: n + 1, Last: n}})
+		case !streamsOnly:
+			im.keepSteps(last, yield)
+		}
+	})
+}
+
+func (r *Recording) emitSteps(emit func(id ID, piece []byte) error, kinds ...func(*recordedQueue, func(mirrorStep) bool)) (err error) {
 	var piece []byte
 	for _, q := range r.selected {
 		yield := func(step mirrorStep) bool {
@@ -91,11 +110,10 @@ func (r *Recording) Removals(emit func(id ID, piece []byte) error) (err error) {
 			err = emit(q.id, piece)
 			return err == nil
 		}
-		if q.deduplicationSteps(yield); err == nil {
-			q.removalSteps(yield)
-		}
-		if err != nil {
-			return err
+		for _, steps := range kinds {
+			if steps(q, yield); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -106,10 +124,10 @@ func (q *recordedQueue) removalSteps(yield func(mirrorStep) bool) {
 	if !q.removes || (im.offsetsChanged && !yield(&setOffsets{im.offsets})) {
 		return
 	}
-	if im.settings.Stream {
-		yield(im.trimStep(q.copy.first))
-	} else {
+	if !im.settings.Stream {
 		im.queueSteps(yield)
+	} else if yield(im.trimStep(q.copy.first)) && im.trimmed > 0 {
+		yield(&countTrimmed{first: im.first, messages: im.trimmed})
 	}
 }
 
@@ -128,11 +146,8 @@ func (im *queueImage) trimStep(copyFirst uint64) *trimStream {
 }
 
 func (im *queueImage) queueSteps(yield func(mirrorStep) bool) {
-	live := [listKinds]iter.Seq[Range]{im.queued.liveRanges(), im.schedule.liveRanges, im.dead.liveRanges()}
-	for kind := range listKinds {
-		if im.last[kind] > 0 && !keepSteps(kind, im.last[kind], live[kind], yield) {
-			return
-		}
+	if !im.keepSteps(im.last, yield) {
+		return
 	}
 	if im.countsChanged && im.last[queuedList] > 0 && (!im.countSteps(yield) || !im.modificationSteps(yield)) {
 		return
@@ -145,7 +160,35 @@ func (im *queueImage) queueSteps(yield func(mirrorStep) bool) {
 	}
 }
 
-func keepSteps(kind listKind, last uint64, live iter.Seq[Range], yield func(mirrorStep) bool) bool {
+// keepSteps yields the steps that remove the settled messages up to the given numbers.
+func (im *queueImage) keepSteps(upTo lastNumbers, yield func(mirrorStep) bool) bool {
+	live := [listKinds]iter.Seq[Range]{im.queued.liveRanges(), im.schedule.liveRanges, im.dead.liveRanges()}
+	for kind := range listKinds {
+		if !keepSteps(kind, min(im.last[kind], upTo[kind]), live[kind], im.lost[kind], yield) {
+			return false
+		}
+	}
+	return true
+}
+
+// keepSteps covers the numbers of one list up to last. No step covers a lost message, so the copy keeps it if it has it.
+func keepSteps(kind listKind, last uint64, live iter.Seq[Range], lost []Range, yield func(mirrorStep) bool) bool {
+	step := &keepLive{kind: kind}
+	flush := func(through uint64) bool {
+		step.through = through
+		more := through <= step.after || yield(step)
+		step.after, step.live = max(step.after, through), step.live[:0]
+		return more
+	}
+	skipLost := func(upTo uint64) bool {
+		for ; len(lost) > 0 && lost[0].First <= upTo; lost = lost[1:] {
+			if !flush(lost[0].First - 1) {
+				return false
+			}
+			step.after = lost[0].Last
+		}
+		return true
+	}
 	merged := mergeAdjacent(live, func(a *Range, b Range) bool {
 		if a.Last+1 != b.First {
 			return false
@@ -153,15 +196,18 @@ func keepSteps(kind listKind, last uint64, live iter.Seq[Range], yield func(mirr
 		a.Last = b.Last
 		return true
 	})
-	after := uint64(0)
-	return inPieces(merged, func(*Range) int { return 8 }, func(part []Range, final bool) bool {
-		step := &keepLive{kind: kind, after: after, through: last, live: part}
-		if !final {
-			step.through = part[len(part)-1].Last
+	for r := range without(merged, lost) {
+		if r.Last = min(r.Last, last); r.First > last {
+			break
 		}
-		after = step.through
-		return yield(step)
-	})
+		if !skipLost(r.First) {
+			return false
+		}
+		if step.live = append(step.live, r); 8*len(step.live) >= pieceBytes && !flush(r.Last) {
+			return false
+		}
+	}
+	return skipLost(last) && flush(last)
 }
 
 // mergeAdjacent yields the items, except those that merge has added to their predecessor.

@@ -80,6 +80,8 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	delete(s.queues, q.id)
 	delete(s.claims, q.id)
 	delete(s.presettled, q.id)
+	delete(s.losses, q.id)
+	delete(s.excess, q.id)
 	s.holding.remove(q)
 	s.setUnfinished(q.id, false)
 	q.recordDeletion(m)

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue/internal/archive"
 	"github.com/warrenmq/warren/broker/queue/internal/flow"
 	"github.com/warrenmq/warren/broker/queue/internal/retained"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // State is the state machine of one queue group. It holds the group's queues and publishing sessions, and is not safe for concurrent use.
@@ -37,6 +38,11 @@ type State struct {
 	presettled presettled
 	freeze     FreezeState
 	promoted   bool // queues may have a PromotedPosition
+
+	// From level 6, for a warm standby.
+	lineage lineage.History
+	losses  map[ID]losses
+	excess  map[ID]excess
 
 	retained retained.Store
 	segments archive.Index
@@ -131,12 +137,15 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 		if s.freeze.Frozen && !mirrored {
 			answers[i] = s.applyFrozen(m, c)
 		} else {
-			answers[i] = s.apply(m, c)
+			answers[i] = s.applyRecordingLosses(m, c)
 		}
 		s.openLedgers()
 	}
 	if !s.freeze.Frozen {
 		s.presettle(presettles)
+	}
+	if s.level >= level.Sixth {
+		s.lineage.Note(e.Term, e.Index, m.at)
 	}
 	return answers, s.touched
 }
@@ -415,6 +424,7 @@ func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
 	if q.settings.Stream { // clients cannot purge a stream, so this Purge comes from retention
 		as = DiscardedRetention
 	}
+	s.purgeLosses(q.id, min(c.Through, q.next-1))
 	var total removed
 	archived := uint64(0)
 	for r := range between(q.tx.withLocked(c.Keep), min(c.Through, q.next-1)) {

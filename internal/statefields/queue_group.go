@@ -8,6 +8,7 @@ var queueGroup = declarations{
 		stored("sessions level freeze accounting segments").notIn(Backup|Standby, "they describe this group's log, files and edges"),
 		stored("txs").notIn(Backup|Standby, "a cut has each transaction entirely or not at all"),
 		stored("presettled").notIn(Backup|Standby, "a reservation belongs to one leader; a switchover removes its messages from the copy"),
+		stored("lineage losses excess").notIn(Backup|Standby, "they record what has happened in this cluster"),
 		derived("totals pending"),
 		local("holding settings opened promoted snapshot recordings index changed applies touched load"),
 		local("trial"), // empty, except in the builds for upgrade tests
@@ -18,6 +19,10 @@ var queueGroup = declarations{
 	"queue.accounting":      {derived("enabled"), local("observer term settings removals")},
 	"queue.presettledRange": {stored("Range term")},
 	"queue.FreezeState":     {stored("Epoch Frozen Damaged")},
+	"queue.losses":          {stored("ranges retainedFrom")},
+	"queue.excess":          {stored("next messages bytes")},
+	"lineage.History":       {stored("terms")},
+	"lineage.Point":         {stored("Term Began Index")},
 	"ident.Range":           {stored("First Last")},
 	"ident.Ref":             {stored("Index Ordinal")},
 	"ident.Stamp":           {stored("Producer Number Floor")},

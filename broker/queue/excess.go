@@ -1,0 +1,52 @@
+package queue
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/internal/varint"
+)
+
+// excess describes a drop-head queue that was over its length limit when its group thawed. A copy can hold messages that the primary had
+// settled, or that consumers held there. Dropping the oldest ones could then drop exactly those that are still unsettled.
+type excess struct {
+	next            uint64 // the messages have lower sequence numbers
+	messages, bytes uint64
+}
+
+// Excess returns the amounts by which a queue's length limits are raised. They are the queue's size when its cluster was promoted, if that
+// was above a limit. They apply for as long as the queue has a message with a sequence number below next.
+func (s *State) Excess(id ID) (next, messages, bytes uint64) {
+	x := s.excess[id]
+	return x.next, x.messages, x.bytes
+}
+
+// noteExcess runs when a group thaws, from level 6. It needs no copy-on-write, because a snapshot has the result in its head.
+func (s *State) noteExcess() {
+	s.excess = nil
+	above := func(size uint64, l Limit) bool { return l.Set && size > uint64(max(l.N, 0)) }
+	for _, q := range s.holding {
+		if c := q.settings; !c.Stream && c.Overflow == DropHead && (above(q.messages, c.MaxLength) || above(q.bytes, c.MaxLengthBytes)) {
+			put(&s.excess, q.id, excess{next: q.next, messages: q.messages, bytes: q.bytes})
+		}
+	}
+}
+
+// appendExcess appends: queues uv, and by queue ID: ID uv, next uv, messages uv, bytes uv.
+func (s *State) appendExcess(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(s.excess)))
+	for _, id := range slices.Sorted(maps.Keys(s.excess)) {
+		x := s.excess[id]
+		dst = varint.AppendUvarints(dst, uint64(id), x.next, x.messages, x.bytes)
+	}
+	return dst
+}
+
+func (s *State) restoreExcess(r *reader) {
+	id := ID(0)
+	for range r.Count(4) {
+		id = r.idAfter(id)
+		put(&s.excess, id, excess{next: r.Uvarint(), messages: r.Uvarint(), bytes: r.Uvarint()})
+	}
+}
