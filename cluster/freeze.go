@@ -3,10 +3,12 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -45,6 +47,13 @@ func (l *Leading) applyFreeze(ctx context.Context, group uint64, log leader.Log)
 	if !due {
 		return nil
 	}
+	if have.Frozen && !want.Frozen {
+		for revisions := range slices.Chunk(l.dueLengthLimits(group, log), reconcileAtOnce) {
+			if err := l.commitFreeze(ctx, group, log, revisions...); err != nil {
+				return err
+			}
+		}
+	}
 	err := l.commitFreeze(ctx, group, log, want)
 	if err == nil && want.Frozen != have.Frozen {
 		l.Logger.Info("queue group changed its standby state", "group", group, "frozen", want.Frozen, "epoch", want.Epoch)
@@ -52,9 +61,30 @@ func (l *Leading) applyFreeze(ctx context.Context, group uint64, log leader.Log)
 	return err
 }
 
-func (l *Leading) commitFreeze(ctx context.Context, group uint64, log leader.Log, c queue.Freeze) error {
+// dueLengthLimits returns the changes of settings that the queues with a length limit lack. A thaw must see them, to find the queues that
+// are over their limit.
+func (l *Leading) dueLengthLimits(group uint64, log leader.Log) (due []queue.Command) {
+	var limited []queue.Revise
+	l.Meta.View(func(t *topology.Topology) {
+		for _, q := range t.QueuesIn(group) {
+			if s := t.Settings(q); s.MaxLength.Set || s.MaxLengthBytes.Set {
+				limited = append(limited, queue.Revise{Queue: q.ID, Revision: t.SettingsRevision(), Settings: s})
+			}
+		}
+	})
+	log.Locked(func(s *queue.State) {
+		for _, c := range limited {
+			if q := s.Queue(c.Queue); q != nil && q.Settings() != c.Settings {
+				due = append(due, c.Command())
+			}
+		}
+	})
+	return due
+}
+
+func (l *Leading) commitFreeze(ctx context.Context, group uint64, log leader.Log, commands ...queue.Command) error {
 	done := make(chan error, 1)
-	log.Propose(queue.EncodeCommands(c), func(_ []queue.Result, err error) { done <- err })
+	log.Propose(queue.EncodeCommands(commands...), func(_ []queue.Result, err error) { done <- err })
 	select {
 	case err := <-done:
 		if err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {

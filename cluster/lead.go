@@ -48,6 +48,7 @@ type Leading struct {
 	// changes. It may be nil.
 	Freeze  func() queue.Freeze
 	Standby func() bool // as in leader.Config
+	Closing func() bool // as in leader.Config
 	// DroppedOutcomes is the counter for leader.Config.
 	DroppedOutcomes atomic.Uint64
 
@@ -114,7 +115,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		cfg.Stopping = l.Stopping
 	} else {
 		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Holders, &l.inFlight, l.VHosts
-		cfg.NetworkStable, cfg.SettingsVerified = l.Liveness.Stable, verified
+		cfg.NetworkStable, cfg.SettingsVerified, cfg.Closing = l.Liveness.Stable, verified, l.Closing
 		cfg.Announce = func(ctx context.Context, e leader.EdgeID) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()

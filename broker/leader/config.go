@@ -23,6 +23,9 @@ type Config struct {
 	// Standby reports whether the cluster is a standby. Only then does a frozen engine discard the dead letters of a deleted queue. The
 	// func may be nil.
 	Standby func() bool
+	// Closing reports whether the cluster is closing its clients for a switchover. That requeues their messages, and the length limits must
+	// not drop them. The freeze that follows replaces the engine. Closing may be nil.
+	Closing func() bool
 	// Edges lists the edges that may hold deliveries from an earlier leader. The engine calls Announce for each. The func may be nil.
 	Edges func() []EdgeID
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume

@@ -69,15 +69,17 @@ func New(cfg Config) *Engine {
 		edges:      make(map[EdgeID]*attachment),
 		dirty:      make(map[queue.ID]struct{}),
 		processing: make(map[queue.ID]struct{}),
-		takeover:   takeover{pending: make(map[EdgeID]bool), lastAtStart: make(map[queue.ID]uint64)},
-		postponed:  postponements{queues: make(map[*queueRuntime]*postponedOutcomes)},
-		control:    pendingCommit{toReport: make(map[queue.ID]struct{})},
+		takeover: takeover{
+			pending: make(map[EdgeID]bool), lastAtStart: make(map[queue.ID]uint64), excess: make(map[queue.ID]*tracker.Excess),
+		},
+		postponed: postponements{queues: make(map[*queueRuntime]*postponedOutcomes)},
+		control:   pendingCommit{toReport: make(map[queue.ID]struct{})},
 	}
 	e.presettling.offers.Log, e.presettling.offers.Term = e.log, cfg.Term
 	batch, now := &e.control.Batch, cfg.Clock.Now
 	e.store = store.NewReader(e.log, e.loop)
 	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
-	e.trackerEnv.Trimmed = e.logOvertaken
+	e.trackerEnv.Trimmed, e.trackerEnv.Closing = e.logOvertaken, cfg.Closing
 	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Now: now, Filters: cfg.Filters}
 	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router, Memory: cfg.Memory}
 	e.releaser = schedule.NewReleaser(e.loop, e.log, now, cfg.Releases, e.touched)

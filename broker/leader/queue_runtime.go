@@ -43,6 +43,7 @@ func (e *Engine) newRuntime(sq *queue.Queue) *queueRuntime {
 	}
 	q := &queueRuntime{e: e, id: sq.ID(), settings: sq.Settings(), lifecycle: lifecycle{used: time.Now()}}
 	q.msgs = tracker.New(&e.trackerEnv, q, sq, &q.settings, seen)
+	q.msgs.Excess = e.excess[q.id]
 	q.deadLetters = dlx.New(&e.deadLetterEnv, q, q.id, &q.settings)
 	q.sync(sq)
 	return q

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -17,6 +18,8 @@ type takeover struct {
 	waiting     []func()            // operations that are deferred until the takeover ends
 	resettling  []*queueRuntime     // the queues with long settlements; see settleDuringTakeover
 	lastAtStart map[queue.ID]uint64 // each queue's last sequence number when this leader started, if below its delivery mark; see startBusyQueues
+
+	excess map[queue.ID]*tracker.Excess // the queues that were over their length limit at the last thaw
 }
 
 // takeOver asks every edge for its unacknowledged messages before anything is delivered. A message delivered by an earlier
@@ -72,6 +75,9 @@ func (e *Engine) startBusyQueues() {
 			e.releaser.Watch(sq)
 			if last := sq.NextSeq() - 1; sq.Mark() > last {
 				e.lastAtStart[id] = last
+			}
+			if next, messages, bytes := s.Excess(id); next > 0 {
+				e.excess[id] = &tracker.Excess{Next: next, Messages: messages, Bytes: bytes}
 			}
 			if _, presettled := s.Presettled(id); e.queues[id] == nil && (presettled || busy(sq)) {
 				list = append(list, e.newRuntime(sq))

@@ -15,7 +15,7 @@ const dropAtOnce = 4096
 // nothing while q.Stalled is set, because a waiting consumer is about to receive those messages. A long backlog takes several
 // passes, and a consumer may get some of the excess in between.
 func (q *Queue) EnforceLimits() {
-	if !q.Limited() || q.settings.Overflow != queue.DropHead || q.Stalled {
+	if !q.Limited() || q.settings.Overflow != queue.DropHead || q.Stalled || (q.env.Closing != nil && q.env.Closing()) {
 		return
 	}
 	if !q.admit() {
@@ -65,9 +65,20 @@ func (q *Queue) Limited() bool {
 func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 	s := q.settings
 	ready := seqs.Minus(q.ready(sq), fewer)
-	return ready > 0 && ((s.MaxLength.Set && ready+uint64(len(q.retries.until)) > uint64(max(s.MaxLength.N, 0))) ||
-		(s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0))))
+	messages, bytes := ready+uint64(len(q.retries.until)), uint64(0)
+	if s.MaxLengthBytes.Set {
+		bytes = q.readyBytes(sq)
+	}
+	if x := q.Excess; x != nil && sq.First() < x.Next {
+		messages, bytes = seqs.Minus(messages, x.Messages), seqs.Minus(bytes, x.Bytes)
+	} else {
+		q.Excess = nil
+	}
+	return ready > 0 && ((s.MaxLength.Set && messages > uint64(max(s.MaxLength.N, 0))) || bytes > uint64(max(s.MaxLengthBytes.N, 0)))
 }
+
+// Excess raises the length limits for as long as the queue has a message below Next. See queue.State.Excess.
+type Excess struct{ Next, Messages, Bytes uint64 }
 
 // unackedReport holds the count and size of unacknowledged messages, as last written to the log. Only reject-publish queues need it. Their
 // length limit applies to ready messages and is enforced by the state machine, which cannot tell ready from unacknowledged because

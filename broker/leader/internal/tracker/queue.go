@@ -21,6 +21,7 @@ type Env struct {
 	Now          func() time.Time // the cluster time
 	Since        time.Time        // the cluster time at which this leader started
 	CountReturns bool             // see leader.Config
+	Closing      func() bool      // see leader.Config
 	Away         atomic.Int64     // number of messages, across all queues, that are unacknowledged or being settled
 
 	// Trimmed is called some time after retention has shortened a stream with stored offsets. since is its earlier first sequence number.
@@ -70,6 +71,7 @@ type Queue struct {
 	// Stalled is set by the dispatcher while a consumer waits for messages that cannot be delivered yet. To keep those messages for the
 	// consumer, the length limit is suspended, and new messages may outlive their TTL by ExpiryGrace.
 	Stalled bool
+	Excess  *Excess // nil for most queues
 
 	env        *Env
 	host       Host
