@@ -3081,7 +3081,8 @@ type MetaSnapshot struct {
 	Mqtt             []byte                 `protobuf:"bytes,15,opt,name=mqtt,proto3" json:"mqtt,omitempty"`       // snapshot of broker/mqttstate; empty if MQTT was never used
 	Workers          []byte                 `protobuf:"bytes,16,opt,name=workers,proto3" json:"workers,omitempty"` // snapshot of broker/workerstate; empty if there never was a shovel or federation link
 	Imported         string                 `protobuf:"bytes,30,opt,name=imported,proto3" json:"imported,omitempty"`
-	Pair             []byte                 `protobuf:"bytes,40,opt,name=pair,proto3" json:"pair,omitempty"` // pair.State, as JSON; empty if the cluster was never paired
+	Pair             []byte                 `protobuf:"bytes,40,opt,name=pair,proto3" json:"pair,omitempty"`       // pair.State, as JSON; empty if the cluster was never paired
+	Lineage          []byte                 `protobuf:"bytes,41,opt,name=lineage,proto3" json:"lineage,omitempty"` // lineage.History; empty below level 6
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -3238,6 +3239,13 @@ func (x *MetaSnapshot) GetImported() string {
 func (x *MetaSnapshot) GetPair() []byte {
 	if x != nil {
 		return x.Pair
+	}
+	return nil
+}
+
+func (x *MetaSnapshot) GetLineage() []byte {
+	if x != nil {
+		return x.Lineage
 	}
 	return nil
 }
@@ -3566,7 +3574,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x12\x12\n" +
 	"\x04done\x18\x04 \x03(\x04R\x04done\x12\x1b\n" +
-	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\xa7\x05\n" +
+	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\xc1\x05\n" +
 	"\fMetaSnapshot\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1d\n" +
 	"\n" +
@@ -3589,7 +3597,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x04mqtt\x18\x0f \x01(\fR\x04mqtt\x12\x18\n" +
 	"\aworkers\x18\x10 \x01(\fR\aworkers\x12\x1a\n" +
 	"\bimported\x18\x1e \x01(\tR\bimported\x12\x12\n" +
-	"\x04pair\x18( \x01(\fR\x04pair\"\xd8\x01\n" +
+	"\x04pair\x18( \x01(\fR\x04pair\x12\x18\n" +
+	"\alineage\x18) \x01(\fR\alineage\"\xd8\x01\n" +
 	"\n" +
 	"MetaLedger\x12\x1d\n" +
 	"\n" +

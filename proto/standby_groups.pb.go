@@ -88,12 +88,16 @@ func (StandbyStep) EnumDescriptor() ([]byte, []int) {
 }
 
 type StandbyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Step          StandbyStep            `protobuf:"varint,1,opt,name=step,proto3,enum=warren.v1.StandbyStep" json:"step,omitempty"`
-	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // the next request continues this step's positions
-	Group         uint64                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
-	Since         uint64                 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
-	Positions     []*StandbyPosition     `protobuf:"bytes,5,rep,name=positions,proto3" json:"positions,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Step      StandbyStep            `protobuf:"varint,1,opt,name=step,proto3,enum=warren.v1.StandbyStep" json:"step,omitempty"`
+	More      bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // the next request continues this step's positions
+	Group     uint64                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
+	Since     uint64                 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	Positions []*StandbyPosition     `protobuf:"bytes,5,rep,name=positions,proto3" json:"positions,omitempty"`
+	// Release 0.4.0 ignores these fields.
+	Copied        *StandbyPoint `protobuf:"bytes,6,opt,name=copied,proto3" json:"copied,omitempty"` // for the cut
+	Share         uint64        `protobuf:"varint,7,opt,name=share,proto3" json:"share,omitempty"`  // for the additions; 0 means all
+	Early         uint32        `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`  // for the removals: a round.Early
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,6 +167,88 @@ func (x *StandbyRequest) GetPositions() []*StandbyPosition {
 	return nil
 }
 
+func (x *StandbyRequest) GetCopied() *StandbyPoint {
+	if x != nil {
+		return x.Copied
+	}
+	return nil
+}
+
+func (x *StandbyRequest) GetShare() uint64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
+func (x *StandbyRequest) GetEarly() uint32 {
+	if x != nil {
+		return x.Early
+	}
+	return 0
+}
+
+// StandbyPoint is a lineage.Point.
+type StandbyPoint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Began         int64                  `protobuf:"varint,2,opt,name=began,proto3" json:"began,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyPoint) Reset() {
+	*x = StandbyPoint{}
+	mi := &file_standby_groups_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyPoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyPoint) ProtoMessage() {}
+
+func (x *StandbyPoint) ProtoReflect() protoreflect.Message {
+	mi := &file_standby_groups_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyPoint.ProtoReflect.Descriptor instead.
+func (*StandbyPoint) Descriptor() ([]byte, []int) {
+	return file_standby_groups_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *StandbyPoint) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *StandbyPoint) GetBegan() int64 {
+	if x != nil {
+		return x.Began
+	}
+	return 0
+}
+
+func (x *StandbyPoint) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type StandbyPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         uint64                 `protobuf:"varint,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -176,7 +262,7 @@ type StandbyPosition struct {
 
 func (x *StandbyPosition) Reset() {
 	*x = StandbyPosition{}
-	mi := &file_standby_groups_proto_msgTypes[1]
+	mi := &file_standby_groups_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -188,7 +274,7 @@ func (x *StandbyPosition) String() string {
 func (*StandbyPosition) ProtoMessage() {}
 
 func (x *StandbyPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_standby_groups_proto_msgTypes[1]
+	mi := &file_standby_groups_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -201,7 +287,7 @@ func (x *StandbyPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyPosition.ProtoReflect.Descriptor instead.
 func (*StandbyPosition) Descriptor() ([]byte, []int) {
-	return file_standby_groups_proto_rawDescGZIP(), []int{1}
+	return file_standby_groups_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *StandbyPosition) GetQueue() uint64 {
@@ -251,20 +337,26 @@ type StandbyReply struct {
 	PieceBytes uint64 `protobuf:"varint,6,opt,name=piece_bytes,json=pieceBytes,proto3" json:"piece_bytes,omitempty"` // the size of the whole piece
 	Piece      []byte `protobuf:"bytes,7,opt,name=piece,proto3" json:"piece,omitempty"`
 	// In the last reply to a step.
-	SelectedBytes uint64 `protobuf:"varint,8,opt,name=selected_bytes,json=selectedBytes,proto3" json:"selected_bytes,omitempty"`
-	Epoch         uint64 `protobuf:"varint,9,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Frozen        bool   `protobuf:"varint,10,opt,name=frozen,proto3" json:"frozen,omitempty"`
-	Damaged       bool   `protobuf:"varint,11,opt,name=damaged,proto3" json:"damaged,omitempty"`
-	Index         uint64 `protobuf:"varint,12,opt,name=index,proto3" json:"index,omitempty"`
-	Level         uint64 `protobuf:"varint,13,opt,name=level,proto3" json:"level,omitempty"`
-	Prepared      uint64 `protobuf:"varint,14,opt,name=prepared,proto3" json:"prepared,omitempty"`
+	SelectedBytes uint64        `protobuf:"varint,8,opt,name=selected_bytes,json=selectedBytes,proto3" json:"selected_bytes,omitempty"`
+	Epoch         uint64        `protobuf:"varint,9,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Frozen        bool          `protobuf:"varint,10,opt,name=frozen,proto3" json:"frozen,omitempty"`
+	Damaged       bool          `protobuf:"varint,11,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	Index         uint64        `protobuf:"varint,12,opt,name=index,proto3" json:"index,omitempty"`
+	Level         uint64        `protobuf:"varint,13,opt,name=level,proto3" json:"level,omitempty"`
+	Prepared      uint64        `protobuf:"varint,14,opt,name=prepared,proto3" json:"prepared,omitempty"`
+	StoredBytes   uint64        `protobuf:"varint,15,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	HasRetained   bool          `protobuf:"varint,16,opt,name=has_retained,json=hasRetained,proto3" json:"has_retained,omitempty"`
+	LostRetained  uint64        `protobuf:"varint,17,opt,name=lost_retained,json=lostRetained,proto3" json:"lost_retained,omitempty"`
+	Last          *StandbyPoint `protobuf:"bytes,18,opt,name=last,proto3" json:"last,omitempty"`
+	OtherHistory  bool          `protobuf:"varint,19,opt,name=other_history,json=otherHistory,proto3" json:"other_history,omitempty"`
+	Unfinished    uint64        `protobuf:"varint,20,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StandbyReply) Reset() {
 	*x = StandbyReply{}
-	mi := &file_standby_groups_proto_msgTypes[2]
+	mi := &file_standby_groups_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -276,7 +368,7 @@ func (x *StandbyReply) String() string {
 func (*StandbyReply) ProtoMessage() {}
 
 func (x *StandbyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_standby_groups_proto_msgTypes[2]
+	mi := &file_standby_groups_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -289,7 +381,7 @@ func (x *StandbyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyReply.ProtoReflect.Descriptor instead.
 func (*StandbyReply) Descriptor() ([]byte, []int) {
-	return file_standby_groups_proto_rawDescGZIP(), []int{2}
+	return file_standby_groups_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *StandbyReply) GetMore() bool {
@@ -390,6 +482,48 @@ func (x *StandbyReply) GetPrepared() uint64 {
 	return 0
 }
 
+func (x *StandbyReply) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *StandbyReply) GetHasRetained() bool {
+	if x != nil {
+		return x.HasRetained
+	}
+	return false
+}
+
+func (x *StandbyReply) GetLostRetained() uint64 {
+	if x != nil {
+		return x.LostRetained
+	}
+	return 0
+}
+
+func (x *StandbyReply) GetLast() *StandbyPoint {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+func (x *StandbyReply) GetOtherHistory() bool {
+	if x != nil {
+		return x.OtherHistory
+	}
+	return false
+}
+
+func (x *StandbyReply) GetUnfinished() uint64 {
+	if x != nil {
+		return x.Unfinished
+	}
+	return 0
+}
+
 type StandbyResults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*StandbyResult       `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -399,7 +533,7 @@ type StandbyResults struct {
 
 func (x *StandbyResults) Reset() {
 	*x = StandbyResults{}
-	mi := &file_standby_groups_proto_msgTypes[3]
+	mi := &file_standby_groups_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -411,7 +545,7 @@ func (x *StandbyResults) String() string {
 func (*StandbyResults) ProtoMessage() {}
 
 func (x *StandbyResults) ProtoReflect() protoreflect.Message {
-	mi := &file_standby_groups_proto_msgTypes[3]
+	mi := &file_standby_groups_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -424,7 +558,7 @@ func (x *StandbyResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyResults.ProtoReflect.Descriptor instead.
 func (*StandbyResults) Descriptor() ([]byte, []int) {
-	return file_standby_groups_proto_rawDescGZIP(), []int{3}
+	return file_standby_groups_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StandbyResults) GetResults() []*StandbyResult {
@@ -450,7 +584,7 @@ type StandbyResult struct {
 
 func (x *StandbyResult) Reset() {
 	*x = StandbyResult{}
-	mi := &file_standby_groups_proto_msgTypes[4]
+	mi := &file_standby_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +596,7 @@ func (x *StandbyResult) String() string {
 func (*StandbyResult) ProtoMessage() {}
 
 func (x *StandbyResult) ProtoReflect() protoreflect.Message {
-	mi := &file_standby_groups_proto_msgTypes[4]
+	mi := &file_standby_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +609,7 @@ func (x *StandbyResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyResult.ProtoReflect.Descriptor instead.
 func (*StandbyResult) Descriptor() ([]byte, []int) {
-	return file_standby_groups_proto_rawDescGZIP(), []int{4}
+	return file_standby_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StandbyResult) GetStatus() uint32 {
@@ -532,20 +666,27 @@ var File_standby_groups_proto protoreflect.FileDescriptor
 const file_standby_groups_proto_rawDesc = "" +
 	"\n" +
 	"\x14standby_groups.proto\x12\twarren.v1\x1a\n" +
-	"edge.proto\"\xb6\x01\n" +
+	"edge.proto\"\x93\x02\n" +
 	"\x0eStandbyRequest\x12*\n" +
 	"\x04step\x18\x01 \x01(\x0e2\x16.warren.v1.StandbyStepR\x04step\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
 	"\x05group\x18\x03 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05since\x18\x04 \x01(\x04R\x05since\x128\n" +
-	"\tpositions\x18\x05 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\"\x8e\x01\n" +
+	"\tpositions\x18\x05 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\x12/\n" +
+	"\x06copied\x18\x06 \x01(\v2\x17.warren.v1.StandbyPointR\x06copied\x12\x14\n" +
+	"\x05share\x18\a \x01(\x04R\x05share\x12\x14\n" +
+	"\x05early\x18\b \x01(\rR\x05early\"N\n" +
+	"\fStandbyPoint\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05began\x18\x02 \x01(\x03R\x05began\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\x8e\x01\n" +
 	"\x0fStandbyPosition\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\x04R\x05queue\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x1c\n" +
 	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x12\x1f\n" +
 	"\vdead_letter\x18\x04 \x01(\x04R\n" +
 	"deadLetter\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\fR\x04rest\"\xa1\x03\n" +
+	"\x04rest\x18\x05 \x01(\fR\x04rest\"\xfe\x04\n" +
 	"\fStandbyReply\x12\x12\n" +
 	"\x04more\x18\x01 \x01(\bR\x04more\x128\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\x12\x18\n" +
@@ -562,7 +703,15 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\adamaged\x18\v \x01(\bR\adamaged\x12\x14\n" +
 	"\x05index\x18\f \x01(\x04R\x05index\x12\x14\n" +
 	"\x05level\x18\r \x01(\x04R\x05level\x12\x1a\n" +
-	"\bprepared\x18\x0e \x01(\x04R\bprepared\"D\n" +
+	"\bprepared\x18\x0e \x01(\x04R\bprepared\x12!\n" +
+	"\fstored_bytes\x18\x0f \x01(\x04R\vstoredBytes\x12!\n" +
+	"\fhas_retained\x18\x10 \x01(\bR\vhasRetained\x12#\n" +
+	"\rlost_retained\x18\x11 \x01(\x04R\flostRetained\x12+\n" +
+	"\x04last\x18\x12 \x01(\v2\x17.warren.v1.StandbyPointR\x04last\x12#\n" +
+	"\rother_history\x18\x13 \x01(\bR\fotherHistory\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x14 \x01(\x04R\n" +
+	"unfinished\"D\n" +
 	"\x0eStandbyResults\x122\n" +
 	"\aresults\x18\x01 \x03(\v2\x18.warren.v1.StandbyResultR\aresults\"\xba\x01\n" +
 	"\rStandbyResult\x12\x16\n" +
@@ -601,32 +750,35 @@ func file_standby_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_standby_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_standby_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_standby_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_standby_groups_proto_goTypes = []any{
 	(StandbyStep)(0),        // 0: warren.v1.StandbyStep
 	(*StandbyRequest)(nil),  // 1: warren.v1.StandbyRequest
-	(*StandbyPosition)(nil), // 2: warren.v1.StandbyPosition
-	(*StandbyReply)(nil),    // 3: warren.v1.StandbyReply
-	(*StandbyResults)(nil),  // 4: warren.v1.StandbyResults
-	(*StandbyResult)(nil),   // 5: warren.v1.StandbyResult
-	(*PublishRequest)(nil),  // 6: warren.v1.PublishRequest
+	(*StandbyPoint)(nil),    // 2: warren.v1.StandbyPoint
+	(*StandbyPosition)(nil), // 3: warren.v1.StandbyPosition
+	(*StandbyReply)(nil),    // 4: warren.v1.StandbyReply
+	(*StandbyResults)(nil),  // 5: warren.v1.StandbyResults
+	(*StandbyResult)(nil),   // 6: warren.v1.StandbyResult
+	(*PublishRequest)(nil),  // 7: warren.v1.PublishRequest
 }
 var file_standby_groups_proto_depIdxs = []int32{
 	0, // 0: warren.v1.StandbyRequest.step:type_name -> warren.v1.StandbyStep
-	2, // 1: warren.v1.StandbyRequest.positions:type_name -> warren.v1.StandbyPosition
-	2, // 2: warren.v1.StandbyReply.positions:type_name -> warren.v1.StandbyPosition
-	5, // 3: warren.v1.StandbyResults.results:type_name -> warren.v1.StandbyResult
-	1, // 4: warren.v1.StandbyGroups.Capture:input_type -> warren.v1.StandbyRequest
-	1, // 5: warren.v1.StandbyGroups.Status:input_type -> warren.v1.StandbyRequest
-	6, // 6: warren.v1.StandbyGroups.Propose:input_type -> warren.v1.PublishRequest
-	3, // 7: warren.v1.StandbyGroups.Capture:output_type -> warren.v1.StandbyReply
-	3, // 8: warren.v1.StandbyGroups.Status:output_type -> warren.v1.StandbyReply
-	4, // 9: warren.v1.StandbyGroups.Propose:output_type -> warren.v1.StandbyResults
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	3, // 1: warren.v1.StandbyRequest.positions:type_name -> warren.v1.StandbyPosition
+	2, // 2: warren.v1.StandbyRequest.copied:type_name -> warren.v1.StandbyPoint
+	3, // 3: warren.v1.StandbyReply.positions:type_name -> warren.v1.StandbyPosition
+	2, // 4: warren.v1.StandbyReply.last:type_name -> warren.v1.StandbyPoint
+	6, // 5: warren.v1.StandbyResults.results:type_name -> warren.v1.StandbyResult
+	1, // 6: warren.v1.StandbyGroups.Capture:input_type -> warren.v1.StandbyRequest
+	1, // 7: warren.v1.StandbyGroups.Status:input_type -> warren.v1.StandbyRequest
+	7, // 8: warren.v1.StandbyGroups.Propose:input_type -> warren.v1.PublishRequest
+	4, // 9: warren.v1.StandbyGroups.Capture:output_type -> warren.v1.StandbyReply
+	4, // 10: warren.v1.StandbyGroups.Status:output_type -> warren.v1.StandbyReply
+	5, // 11: warren.v1.StandbyGroups.Propose:output_type -> warren.v1.StandbyResults
+	9, // [9:12] is the sub-list for method output_type
+	6, // [6:9] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_standby_groups_proto_init() }
@@ -641,7 +793,7 @@ func file_standby_groups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standby_groups_proto_rawDesc), len(file_standby_groups_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

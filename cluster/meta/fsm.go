@@ -81,6 +81,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	forgotten := lastForgotten(f.state)
 	eff := f.state.apply(l.Index, &e, f.events)
 	f.state.topology.SetAppliedIndex(l.Index)
+	f.state.noteLineage(l)
 	if lastForgotten(f.state) != forgotten {
 		f.shrunk = time.Now()
 	}

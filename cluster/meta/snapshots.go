@@ -173,7 +173,7 @@ func (s *state) prepareSnapshot(definitions func() []byte) func() ([]byte, error
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
 		LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
-		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Workers: s.workers.Snapshot(),
+		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Workers: s.workers.Snapshot(), Lineage: s.encodeLineage(),
 	}
 	for _, u := range s.sortedUsers() {
 		p.Users = append(p.Users, userToProto(u))
@@ -252,5 +252,5 @@ func restoreState(b []byte, known uint64) (*state, error) {
 	for _, g := range p.GetGroups() {
 		s.groups[g.GetId()] = groupFromProto(g)
 	}
-	return s, s.restorePair(p.GetPair())
+	return s, errors.Join(s.restorePair(p.GetPair()), s.restoreLineage(p.GetLineage()))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -45,6 +46,7 @@ type state struct {
 	mqtt        *mqttstate.State
 	workers     *workerstate.State
 	pair        *pair.State // never nil, and never modified in place
+	lineage     lineage.History
 }
 
 func newState() *state {

@@ -115,6 +115,9 @@ func promote(c *call, force bool) error {
 	case before.Role == roleFenced:
 		c.out.warn("this cluster is fenced, and lacks everything that the other cluster has accepted since. " +
 			"If that cluster is the primary, it will be fenced in turn.")
+	case before.Role == roleStandby && before.RecoveryPointGivenUp:
+		c.out.warn(fmt.Sprintf("this standby has given up its recovery point to catch up on a full disk (lag: %s). Messages that the "+
+			"primary has confirmed or moved between queues in that time may be lost.", known(before.LagSeconds, formatSeconds)))
 	case before.Role == roleStandby && before.RecoveryPoint != nil:
 		c.out.warn(fmt.Sprintf("the recovery point is %s (lag: %s). Messages and definitions that the primary confirmed after it may be "+
 			"lost, and messages that were acknowledged after it may be delivered again.",
@@ -136,7 +139,10 @@ func promote(c *call, force bool) error {
 	}
 	text := "This cluster is the primary, and accepts clients."
 	if before.Role == roleStandby {
-		text += "\nRecovery point used: " + known(s.RecoveryPoint, formatPoint)
+		text += "\nRecovery point used: " + describePoint(s)
+	}
+	if len(s.Leftovers) > 0 {
+		text += "\n" + describeLeftovers(s)
 	}
 	return printOutcome(c, s, text+"\nNext steps:"+bullets([]string{
 		"Direct the clients to this cluster. If the old primary is only cut off, BOTH accept clients until they reach each other.",

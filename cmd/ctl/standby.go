@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -106,6 +107,17 @@ func formatSeconds(seconds float64) string {
 
 func formatPoint(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }
 
+func describePoint(s standby.Status) string {
+	if s.RecoveryPointGivenUp {
+		return "given up, to catch up on a full disk"
+	}
+	return known(s.RecoveryPoint, formatPoint)
+}
+
+func describeLeftovers(s standby.Status) string {
+	return "Left under a temporary name: " + escape(strings.Join(s.Leftovers, ", ")) + ". " + health.LeftoverRemedy
+}
+
 func describeStandby(s standby.Status) string {
 	clients := "refused"
 	if s.Serving {
@@ -115,10 +127,13 @@ func describeStandby(s standby.Status) string {
 		clients += ", but publishers are blocked because the lag exceeds the maximum"
 	}
 	text := fmt.Sprintf("Role: %s\nState: %s\nClients: %s\n", s.Role, s.State, clients)
+	if len(s.Leftovers) > 0 {
+		text += describeLeftovers(s) + "\n"
+	}
 	if s.State == standby.Unpaired {
 		return text
 	}
-	point, maxLag := known(s.RecoveryPoint, formatPoint), "none"
+	point, maxLag := describePoint(s), "none"
 	if s.RecoveryPoint == nil && s.State == standby.Copying {
 		point = "none until the first copy is complete"
 	}

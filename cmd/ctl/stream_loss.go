@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 func giveUpStreamMessages() *command {
@@ -53,6 +54,12 @@ func giveUp(c *call, stream string, force bool) (err error) {
 	}
 	if slices.ContainsFunc(files, func(f health.UnavailableFile) bool { return !f.Returnable && f.LogEntry == 0 }) {
 		c.out.warn("The cluster's upgrade is not finished. Messages that are given up now cannot return, even if you put their file back.")
+	}
+	if len(files) > 0 {
+		// The hint is optional, and needs a tag that the user may not have.
+		if s, err := standbyStatus(c.ctx, c); err == nil && s.Role == rolePrimary && s.State != standby.Diverged {
+			c.out.warn(health.StandbyKeepsLosses)
+		}
 	}
 	return c.out.rows(columns("file condition messages offsets waiting_for"), rows)
 }

@@ -275,7 +275,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		return err
 	}
 	b.cluster.Meta = m
-	b.gate = &gate.Gate{Store: m.Pair(), Now: b.clock.Now, Logger: b.cfg.Logger}
+	b.gate = &gate.Gate{Store: m.Pair(), Now: b.clock.Now, Logger: b.cfg.Logger, FindLeftovers: b.findLeftovers}
 	m.Register(b.server)
 	b.slowNodes = b.newSlowNodes()
 	return nil

@@ -31,11 +31,11 @@ func (b *builder) assembleStandby() {
 	copies, parts := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory}), b.standbyParts(leaders)
 	rounds := source.New(source.Config{
 		Store: m.Pair(), Groups: leaders, Definitions: copies, Parts: parts, RecoveryEpochs: b.recoveryEpochs, Defined: b.isDefined,
-		Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
+		MetaLineage: m.Mirror().Lineage, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 	})
 	follow := follower.New(follower.Config{
 		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View, BeginRound: leaders.BeginRound,
-		RecoveryEpochs: b.recoveryEpochs, MetaRecoveryEpoch: m.Mirror().RecoveryEpoch,
+		RecoveryEpochs: b.recoveryEpochs, MetaRecoveryEpoch: m.Mirror().RecoveryEpoch, DiskShortage: b.diskShortage,
 		Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 		NewWriter: func(p pair.State) round.Writer {
 			return queuecopy.NewWriter(queuecopy.WriterConfig{
@@ -46,6 +46,7 @@ func (b *builder) assembleStandby() {
 	b.unreplicated = b.unreplicatedCapture(caller)
 	b.roles = roles.New(roles.Config{
 		Store: m.Pair(), Caller: caller, Cluster: pairedCluster{b, leaders}, DefaultUser: b.cfg.First.User, Follow: follow.Run,
+		Leftovers: b.gate.Leftovers,
 		Checker: roles.Checker{
 			Health:     func(ctx context.Context) *health.Cluster { return b.management.Assess(ctx) },
 			NonDurable: pairedCluster{b, leaders}.nonDurable, User: m.User, DefaultPassword: b.cfg.First.Password,
@@ -78,6 +79,17 @@ func (b *builder) recoveryEpochs() map[uint64]uint64 {
 		epochs[g.ID] = g.Life
 	}
 	return epochs
+}
+
+func (b *builder) findLeftovers() (list []string) {
+	b.cluster.Meta.View(func(t *topology.Topology) { list = t.Leftovers() })
+	return list
+}
+
+// diskShortage returns how far this node's free disk space is below its limit.
+func (b *builder) diskShortage() uint64 {
+	s := b.cluster.Alarms.Status()
+	return s.DiskFreeLimit - min(s.DiskFree, s.DiskFreeLimit)
 }
 
 func (b *builder) isDefined(id queue.ID) (defined bool) {

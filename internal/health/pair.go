@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// StandbyNotFollowing is the kind of Problem for a pair in any state but following. Its cause is that state, "fenced" or "lag_unknown".
-// A standby that follows has it with the cause "standby_unreachable" if the primary cannot call it.
+// StandbyNotFollowing is the kind of Problem for a pair in any state but following. Its cause is that state, "fenced", "lag_unknown"
+// or "recovery_point_given_up". A standby that follows has it with the cause "standby_unreachable"
+// if the primary cannot call it.
 const StandbyNotFollowing = "standby_not_following"
 
 // StandbyLag is the cause of the ResourceAlarm that max-lag raises.
@@ -15,6 +16,15 @@ const StandbyLag = "standby_lag"
 // ClusterClosed is the cause for which the nodes of a standby or a fenced cluster are not in service. It is not a Problem, and Report does
 // not have it, because those nodes are ready to serve after a promotion.
 const ClusterClosed Cause = "cluster_closed"
+
+// These remedies are shared by doctor and the commands.
+const (
+	StandbyKeepsLosses = "The standby keeps the messages that it had copied, even if they are lost or given up here. " +
+		"To get them back, run warrenctl switchover on the standby, and then follow --overwrite here. " +
+		"If the standby cannot catch up, give up the messages here first."
+	LeftoverRemedy = "Drain and delete each queue named amq.kept.N.NAME, which is the predecessor of NAME. " +
+		"Re-create each exchange NAME like warren.pending.N.NAME, and delete that one when its delayed messages are delivered."
+)
 
 // Pair holds the facts about a cluster and its standby or primary. The zero value describes a cluster that has neither.
 type Pair struct {
@@ -25,6 +35,8 @@ type Pair struct {
 	Blocking    bool   // max-lag blocks publishers
 	CallsFail   bool   // the primary cannot call the other cluster
 	PeerFenced  bool   // the other cluster has reported that it is fenced
+	GivenUp     bool   // the standby has given up its recovery point to free disk space
+	Leftovers   int    // the queues and exchanges that have kept a temporary name since a promotion
 }
 
 func (p *Pair) problems() (found []Problem) {
@@ -45,6 +57,8 @@ func (p *Pair) problems() (found []Problem) {
 		summary = "This cluster has no standby since its forced promotion, and the old primary may still serve clients"
 	case p.State == "stopped":
 		summary = "Copying to the standby has stopped"
+	case p.GivenUp:
+		cause, summary = "recovery_point_given_up", "The standby has given up its recovery point, to catch up on a full disk"
 	case p.State == "copying":
 		summary = "The standby's first copy is not complete"
 	case !p.LagKnown:

@@ -41,6 +41,11 @@ type Status struct {
 	LastError     string     `json:"last_error"`
 	MaxLagSeconds float64    `json:"max_lag_seconds"` // 0: publishers are never blocked
 
+	// RecoveryPointGivenUp means that the standby has no recovery point until it has caught up, but can still be promoted by force.
+	RecoveryPointGivenUp bool `json:"recovery_point_given_up,omitempty"`
+	// Leftovers names the queues and exchanges that have kept a temporary name since a promotion.
+	Leftovers []string `json:"leftovers,omitempty"`
+
 	PublishersBlocked bool       `json:"publishers_blocked,omitempty"` // by max-lag
 	DivergedAt        *time.Time `json:"diverged_at,omitempty"`        // when this cluster was promoted by force, or closed
 
@@ -74,7 +79,7 @@ func Describe(s pair.State, now time.Time) Status {
 	if lag, known := s.Lag(now); known {
 		status.LagSeconds = new(lag.Seconds())
 	}
-	if p.Copied() {
+	if status.RecoveryPointGivenUp = p.GivenUp; p.Copied() && !p.GivenUp {
 		status.RecoveryPoint = new(p.Point.UTC())
 	}
 	if status.State == Following || status.State == Copying || (status.State == Lagging && s.Role == pair.Standby && p.Error == "") {
@@ -107,7 +112,7 @@ func condition(s *pair.State, now time.Time) Condition {
 		return Stopped
 	case !p.Copied() && p.Error == "" && now.Sub(p.Reported) <= copyReportLimit:
 		return Copying
-	case p.Copied() && known && lag <= LagLimit:
+	case p.Copied() && !p.GivenUp && known && lag <= LagLimit:
 		return Following
 	}
 	return Lagging

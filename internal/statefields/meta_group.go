@@ -4,7 +4,7 @@ package statefields
 var metaGroup = declarations{
 	"meta.state": {
 		stored("topology users permissions topics limits mqtt workers"),
-		stored("applied clusterID expect nodes groups lastGroup forgotten level imported sessions pair").
+		stored("applied clusterID expect nodes groups lastGroup forgotten level imported sessions pair lineage").
 			notIn(Backup|Standby, "they describe this cluster and its nodes"),
 		local("known unsupported"),
 	},
@@ -15,9 +15,9 @@ var metaGroup = declarations{
 		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Progress`)},
 	"pair.Peer":       {stored("ClusterID Name URLs User Password CACert Role Generation CallError")},
 	"pair.Switchover": {stored("Attempt Active Deadline")},
-	"pair.Promotion":  {stored("At Forced FromStandby RecoveryPoint")},
+	"pair.Promotion":  {stored("At Forced FromStandby RecoveryPoint GivenUp")},
 	"pair.Forgotten":  {stored("ID Generation Shift Epoch Promotion")},
-	"pair.Progress":   {stored("Since Reported Point PrimaryPoint Final RecoveryEpochs BytesLeft Error Stopped")},
+	"pair.Progress":   {stored("Since Reported Point PrimaryPoint Final RecoveryEpochs BytesLeft Error Stopped History LostRetained GivenUp")},
 
 	// Users.
 	"auth.User":            {stored("Name PasswordHash HashingAlgorithm Tags")},

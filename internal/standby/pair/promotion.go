@@ -77,7 +77,7 @@ func (s *State) ForcePromotion(now time.Time) error {
 	case s.Role == Standby && !s.Progress.Copied():
 		return errIncomplete
 	case s.Role == Standby:
-		p.FromStandby, p.RecoveryPoint = true, s.Progress.Point
+		p.FromStandby, p.RecoveryPoint, p.GivenUp = true, s.Progress.Point, s.Progress.GivenUp
 	}
 	s.promote(p)
 	s.ForcedEpoch = s.Epoch

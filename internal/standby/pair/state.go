@@ -5,6 +5,8 @@ package pair
 import (
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // Role is a cluster's part in a pair.
@@ -88,6 +90,7 @@ type Promotion struct {
 	Forced        bool      `json:"forced,omitempty"`
 	FromStandby   bool      `json:"from_standby,omitempty"` // false if it was fenced, so that its queues were no copies
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+	GivenUp       bool      `json:"given_up,omitempty"` // see Progress.GivenUp
 }
 
 // Progress describes the copy. The standby's follower writes it, and the primary keeps what the standby last reported. Times are in
@@ -103,6 +106,16 @@ type Progress struct {
 	Final uint64 `json:"final,omitempty"`
 	// RecoveryEpochs has the recovery epoch of each of the peer's groups, as of the last round. Key 0 is the meta group.
 	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"`
+
+	// These fields need level 6.
+	//
+	// History, on a standby, has the last entry of each of the primary's groups from which it may have data. Key 0 is the meta group.
+	History map[uint64]lineage.Point `json:"history,omitempty"`
+	// LostRetained, on a standby with a History, is the number of retained MQTT messages that the primary had lost by then.
+	LostRetained uint64 `json:"lost_retained,omitempty"`
+	// GivenUp means that the standby has applied removals before additions since Point, to free disk space. It can then lack messages
+	// that have moved between queues since Point.
+	GivenUp bool `json:"given_up,omitempty"`
 
 	BytesLeft *uint64 `json:"bytes_left,omitempty"` // an estimate; nil if unknown
 	Error     string  `json:"error,omitempty"`      // why the last round failed

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
 
@@ -29,6 +30,10 @@ type GroupStatus struct {
 	Level     uint64
 	Prepared  int // number of unfinished parts of transactions
 	Positions []QueuePosition
+
+	Bytes        uint64 // the size of all messages
+	HasRetained  bool   // the group has ever stored a retained MQTT message
+	LostRetained uint64 // the number of those that it has lost
 }
 
 // QueuePosition is the position of one queue.
@@ -42,18 +47,19 @@ type Capture interface {
 	// Started describes the group at the start. It has no positions.
 	Started() GroupStatus
 	// Cut stops recording, once the group has applied everything that was committed before the call, and the outcome of each transaction
-	// that was prepared by then.
-	Cut(ctx context.Context) (Cut, error)
+	// that was prepared by then. It checks that the group's history contains the given entry.
+	Cut(ctx context.Context, copied lineage.Point) (Cut, error)
 	// Select names the queues to send, which are among Cut.Changed, with the positions of their copies. A zero position means that nothing
 	// was copied. It returns the approximate size of the additions.
 	Select(ctx context.Context, queues []QueuePosition) (bytes uint64, err error)
 	// Additions emits what the copies lack: the messages that were live at the start or appended before the cut. Any prefix of the
-	// pieces is safe to apply. The log is released afterward.
-	Additions(emit Emit) error
+	// pieces is safe to apply. Each queue emits about share bytes at most. The result is the number of queues that have more, with
+	// which the next call continues. The log is released once there are none.
+	Additions(share uint64, emit Emit) (unfinished int, err error)
 	// Removals emits the state that makes the copies drop or change messages, or a consumer skip them: the deduplication state as of the
 	// cut, and the live ranges, counts, due times, annotations, marks and stored offsets as of the start. They are safe to apply only
-	// after the additions of all groups.
-	Removals(emit Emit) error
+	// after the additions of all groups. Unless early is NotEarly, it emits those removals instead, without any additions before.
+	Removals(early Early, emit Emit) error
 	Close()
 }
 
@@ -62,6 +68,9 @@ type Cut struct {
 	Changed []queue.ID // the queues that have changed after the index since
 	// DeadLettering lists the queues that had a pending dead letter at any time between the start and the cut, whether changed or not.
 	DeadLettering []queue.ID
+
+	Last         lineage.Point // the last entry; zero below level 6
+	OtherHistory bool          // the group does not have the entry that the standby has copied
 }
 
 // Emit sends one piece of a queue's changes, and does not retain it. A piece has about PieceBytes at most, unless it holds one larger

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -23,12 +24,26 @@ type Ask struct {
 	Definitions string `json:"definitions,omitempty"` // the Export.Digest that the standby has
 	// Since has the index of each of the primary's groups at the start of the last complete round.
 	Since map[uint64]uint64 `json:"since,omitempty"`
+	// History is pair.Progress.History. A primary that does not have all these entries responds with no Header.History and no data.
+	History map[uint64]lineage.Point `json:"history,omitempty"`
+	// Early asks for a round without additions. A primary below level 6 ignores it.
+	Early Early `json:"early,omitempty"`
 
 	// Token names the standby's positions as of this request. If Base is not empty, the request has only the positions that have changed
 	// since the request with that token.
 	Token string `json:"token,omitempty"`
 	Base  string `json:"base,omitempty"`
 }
+
+// Early selects removals that a standby without disk space applies before the additions.
+type Early uint8
+
+// The values of Early.
+const (
+	NotEarly       Early = iota // an ordinary round
+	EarlyRetention              // what retention has removed from streams
+	EarlyAll                    // also settled messages and deleted queues
+)
 
 // Report is the standby's progress, for the primary's status.
 type Report struct {
@@ -37,6 +52,7 @@ type Report struct {
 	BytesLeft *uint64   `json:"bytes_left,omitempty"`
 	Error     string    `json:"error,omitempty"`
 	Stopped   bool      `json:"stopped,omitempty"`
+	GivenUp   bool      `json:"given_up,omitempty"`
 	// RecoveryEpochs are those of the standby's own groups, which the primary needs if the roles are reversed.
 	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"`
 }
@@ -61,6 +77,12 @@ type Header struct {
 	Bytes          uint64            `json:"bytes,omitempty"`           // approximate size of the additions
 	// Final is the attempt of a switchover for which the primary was frozen throughout the round.
 	Final uint64 `json:"final,omitempty"`
+
+	// A primary sets the remaining fields from level 6.
+	History      map[uint64]lineage.Point `json:"history,omitempty"` // the last entry of each group at the cut; key 0 is the meta group
+	LostRetained uint64                   `json:"lost_retained,omitempty"`
+	Stored       *uint64                  `json:"stored,omitempty"` // the size of all its messages
+	Early        Early                    `json:"early,omitempty"`  // the round has only definitions and these removals
 }
 
 // End is the last frame of a request or a response.

@@ -109,6 +109,7 @@ func Diagnose(f *Facts) Report {
 	for i := range r.Findings {
 		f.explainByPolicies(&r.Findings[i])
 		f.explainByBudget(&r.Findings[i])
+		f.Cluster.explainByStandby(&r.Findings[i])
 		f.Cluster.explainByOpenFiles(&r.Findings[i])
 	}
 	switch {
@@ -130,7 +131,7 @@ func (f *Facts) beyondHealth() []Finding {
 	if f.OnlyHealth {
 		return nil
 	}
-	return f.Cluster.fullHTTPPorts()
+	return append(f.Cluster.fullHTTPPorts(), f.Cluster.leftovers()...)
 }
 
 func (f *Facts) splitSilenced(all []Finding) (found, silenced []Finding) {

@@ -6,28 +6,35 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
+// flushPeriod limits how long the pieces of a group with few changes wait for a full batch during a long round.
+const flushPeriod = time.Second
+
 // apply applies the frames after the header. The reader guarantees their order by kind, and each kind is committed before the next one
-// begins. A promotion at any point therefore finds every addition that a removal depends on.
+// begins. A promotion at any point therefore finds every addition that a removal depends on, unless the round has early removals.
 func (c *copier) apply(ctx context.Context, h round.Header) (complete bool, err error) {
-	for last := round.KindHeader; ; {
+	for last, flushed := round.KindHeader, time.Now(); ; {
 		f, err := c.in.Next(ctx, round.KindRemoval)
-		if err != nil || f.Kind != last {
-			err = cmp.Or(c.wrote(c.writer.Flush(ctx)), err)
+		if err != nil || f.Kind != last || time.Since(flushed) >= flushPeriod {
+			err, flushed = cmp.Or(c.wrote(c.writer.Flush(ctx)), err), time.Now()
 		}
 		if err != nil {
 			return false, err
 		}
 		if f.Kind == round.KindEnd {
-			if complete, err = c.readEnd(f); !complete {
+			if complete, err = c.readEnd(f); err == nil && h.Early == round.EarlyAll {
+				err = c.wrote(c.definitions.applyPostponed(ctx))
+			}
+			if !complete || h.Early != round.NotEarly {
 				return false, err
 			}
 		}
-		if f.Kind >= round.KindRemoval && last < round.KindRemoval {
+		if f.Kind >= round.KindRemoval && last < round.KindRemoval && h.Early == round.NotEarly {
 			if err := c.beginRemovals(ctx, h); c.wrote(err) != nil {
 				return false, err
 			}

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
@@ -23,6 +21,7 @@ type copier struct {
 	progress pair.Progress // as last stored, except for errors that could not be stored
 	spoiled  bool          // a write has failed, so the epoch must end
 
+	space       *spacePlan
 	in          round.FrameReader
 	out         round.FrameWriter
 	memory      *budget.Account
@@ -34,11 +33,11 @@ type copier struct {
 	ended       bool // the current response has nothing more to apply
 }
 
-func newCopier(cfg *Config, claimed pair.State) *copier {
+func newCopier(cfg *Config, claimed pair.State, space *spacePlan) *copier {
 	c := &copier{
 		cfg: cfg, pair: claimed, progress: claimed.Progress, writer: cfg.NewWriter(claimed), queues: newOwnQueues(cfg, claimed),
 		in: round.FrameReader{Memory: cfg.Memory.Account(budget.Receiving, "")}, memory: cfg.Memory.Account(budget.Caches, ""),
-		definitions: definitionCopy{store: cfg.Definitions, pair: claimed},
+		definitions: definitionCopy{store: cfg.Definitions, pair: claimed}, space: space,
 	}
 	for _, part := range cfg.Parts {
 		c.parts = append(c.parts, part.Copy(claimed))
@@ -80,20 +79,24 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 		return false, err
 	}
 	c.cfg.BeginRound(header.Bytes)
+	c.space.observe(header, c.queues.stored)
 	if complete, err = c.apply(ctx, header); err != nil {
+		c.space.blocked = errors.Is(err, round.ErrNoSpace)
 		return false, err
 	}
 	next := c.progress
+	next.History, next.LostRetained = header.History, header.LostRetained
 	if next.Error = ""; complete {
 		next.Point, next.PrimaryPoint, next.Final, next.BytesLeft = asked, header.At, header.Final, new(uint64(0))
-		c.since = header.Indexes
+		next.GivenUp, c.since = false, header.Indexes
 	}
 	return complete, c.store(ctx, next)
 }
 
 func (c *copier) ask(ctx context.Context) (round.Header, io.ReadCloser, error) {
 	request := c.newRequest()
-	request.Definitions, request.Since = c.definitions.digest(), c.since
+	request.Definitions, request.Since, request.History = c.definitions.digest(), c.since, c.progress.History
+	request.Early = c.space.next(c.queues.stored, c.cfg.DiskShortage())
 	c.queues.describe(request)
 	for _, part := range c.parts {
 		cursor, err := part.Cursor(ctx)
@@ -112,6 +115,7 @@ func (c *copier) newRequest() *round.Request {
 		Pair: c.pair.ID, Generation: c.pair.Generation, Level: c.cfg.Level(),
 		Report: round.Report{
 			Copied: p.Copied(), Point: p.PrimaryPoint, BytesLeft: p.BytesLeft, Error: p.Error, Stopped: p.Stopped, RecoveryEpochs: epochs,
+			GivenUp: p.GivenUp,
 		},
 	}}
 }
@@ -164,23 +168,24 @@ func (c *copier) report(ctx context.Context) {
 // longRoundBytes is the size from which a round's size is stored before it is applied.
 const longRoundBytes = 8 << 20
 
-// begin checks that the primary has not lost data, and stores what that check needs before any data of a new group is applied.
+// begin checks that the primary has not lost data. Before the round is applied, it stores what the next check needs, and whether the round
+// gives up the recovery point.
 func (c *copier) begin(ctx context.Context, h round.Header) error {
-	known := c.progress.RecoveryEpochs
-	for _, group := range slices.Sorted(maps.Keys(known)) {
-		switch epoch, exists := h.RecoveryEpochs[group]; {
-		case exists && epoch == known[group]:
-		case group == 0:
-			return stopError{errors.New("the primary's meta group was recovered by force, and may have lost definitions that the standby has")}
-		default:
-			return stopError{fmt.Errorf("queue group %d of the primary was recovered by force, and may have lost messages that the standby has", group)}
-		}
+	next := c.progress
+	if err := checkHistory(&next, &h); err != nil {
+		return stopError{err}
 	}
-	if len(known) == len(h.RecoveryEpochs) && h.Bytes < longRoundBytes {
+	givesUp := h.Early != round.NotEarly && next.Copied() && !next.GivenUp
+	if len(next.RecoveryEpochs) == len(h.RecoveryEpochs) && h.Bytes < longRoundBytes && !givesUp &&
+		!advancesHistory(&next, &h, c.definitions.digest()) {
 		return nil
 	}
-	next := c.progress
-	next.RecoveryEpochs, next.BytesLeft = h.RecoveryEpochs, &h.Bytes
+	if givesUp {
+		c.cfg.Logger.Warn("giving up the recovery point: the disk has no room to catch up before the primary's removals are applied",
+			"recovery_point", next.Point, "bytes_left", h.Bytes)
+	}
+	next.RecoveryEpochs, next.BytesLeft, next.GivenUp = h.RecoveryEpochs, &h.Bytes, next.GivenUp || givesUp
+	next.History, next.LostRetained = h.History, h.LostRetained
 	// A header shows that the link works again, but not that writes do. A failed write ends its epoch, so an error from an earlier epoch
 	// stays until the round has ended.
 	if next.Error != c.pair.Progress.Error {

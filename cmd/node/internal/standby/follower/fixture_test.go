@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/follower"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/source"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
@@ -34,11 +35,20 @@ type world struct {
 	failures      map[string]error // the step fails once
 	primaryEpochs map[uint64]uint64
 	primaryLevel  uint64
+	standbyLevel  uint64
 	roundBytes    uint64
 	deadLettering []queue.ID
 	slowAdditions bool
 	damaged       bool
 	cut           bool
+
+	backlog                                  map[queue.ID]int // the passes that a queue's additions take beyond the first
+	otherHistory                             map[uint64]bool  // by group
+	lostRetained                             uint64
+	loseInRound                              bool
+	noSpace                                  bool
+	primaryBytes, standbyBytes, lackingBytes uint64 // in each group
+	shortage                                 uint64
 }
 
 // run runs a test in virtual time. The follower starts with the first call of world.sleep.
@@ -46,7 +56,7 @@ func run(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		since := pair.Progress{Since: time.Now()}
 		w := &world{
-			t: t, failures: map[string]error{}, primaryEpochs: map[uint64]uint64{1: 0, 2: 0}, primaryLevel: 5,
+			t: t, failures: map[string]error{}, primaryEpochs: map[uint64]uint64{1: 0, 2: 0}, primaryLevel: 5, standbyLevel: 5, lackingBytes: 1,
 			primary: &store{state: pair.State{ID: "p", Generation: 1, Role: pair.Primary, Progress: since}},
 			standby: &store{state: pair.State{ID: "p", Generation: 1, Role: pair.Standby, Frozen: true, Progress: since}},
 		}
@@ -65,7 +75,11 @@ func (w *world) newSource() *source.Source {
 		Store: w.primary, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}}, Now: time.Now,
 		RecoveryEpochs: func() (m map[uint64]uint64) { w.set(func() { m = maps.Clone(w.primaryEpochs) }); return m },
 		Level:          func() (n uint64) { w.set(func() { n = w.primaryLevel }); return n },
-		Defined:        func(id queue.ID) bool { return id <= 3 }, Logger: slog.New(slog.DiscardHandler),
+		MetaLineage: func(lineage.Point) (last lineage.Point, same bool) {
+			w.set(func() { same = !w.otherHistory[0] })
+			return lineage.Point{Term: 1, Index: uint64(time.Now().UnixNano())}, same
+		},
+		Defined: func(id queue.ID) bool { return id <= 3 }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -83,7 +97,8 @@ func (w *world) newFollower(s *source.Source) *follower.Follower {
 		BeginRound:     func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
 		View:           func(read func(*topology.Topology)) { read(defined) },
 		RecoveryEpochs: func() map[uint64]uint64 { return map[uint64]uint64{1: 0, 2: 0} }, MetaRecoveryEpoch: func() uint64 { return 0 },
-		Level: func() uint64 { return 5 }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+		DiskShortage: func() (n uint64) { w.set(func() { n = w.shortage }); return n },
+		Level:        func() (n uint64) { w.set(func() { n = w.standbyLevel }); return n }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -160,7 +175,7 @@ func (g groups) Start(_ context.Context, group, _ uint64) (round.Capture, error)
 
 func (g groups) Status(_ context.Context, group, _ uint64) (s round.GroupStatus, _ error) {
 	s.Epoch, s.Frozen, s.Positions = g.w.standby.Get().Epoch, true, []round.QueuePosition{{Queue: queue.ID(group)}}
-	g.w.set(func() { s.Damaged = g.w.damaged })
+	g.w.set(func() { s.Damaged, s.Bytes, s.LostRetained = g.w.damaged, g.w.standbyBytes, g.w.lostRetained })
 	return s, nil
 }
 
@@ -179,31 +194,48 @@ type capture struct {
 
 func (c capture) Started() (s round.GroupStatus) {
 	s.Epoch, s.Frozen = 7, c.w.primary.Get().Frozen
+	c.w.set(func() { s.Bytes, s.HasRetained, s.LostRetained = c.w.primaryBytes, true, c.w.lostRetained })
 	return s
 }
 
-func (c capture) Cut(context.Context) (cut round.Cut, _ error) {
+func (c capture) Cut(context.Context, lineage.Point) (cut round.Cut, _ error) {
 	c.w.set(func() { cut = round.Cut{Changed: []queue.ID{c.queue, 99}, DeadLettering: c.w.deadLettering} })
+	c.w.set(func() {
+		cut.Last, cut.OtherHistory = lineage.Point{Term: 1, Index: uint64(time.Now().UnixNano())}, c.w.otherHistory[uint64(c.queue)]
+		if c.w.loseInRound {
+			c.w.loseInRound, c.w.lostRetained = false, c.w.lostRetained+1
+		}
+	})
 	return cut, c.w.step("cut")
 }
 
-func (c capture) Select(_ context.Context, queues []round.QueuePosition) (uint64, error) {
+func (c capture) Select(_ context.Context, queues []round.QueuePosition) (bytes uint64, _ error) {
 	if len(queues) != 1 || queues[0].Queue != c.queue {
 		c.w.t.Errorf("selected %v, want only queue %d", queues, c.queue)
 	}
-	return 1, nil
+	c.w.set(func() { bytes = c.w.lackingBytes })
+	return bytes, nil
 }
 
-func (c capture) Additions(emit round.Emit) error {
+func (c capture) Additions(_ uint64, emit round.Emit) (unfinished int, _ error) {
 	var slow bool
-	if c.w.set(func() { slow = c.w.slowAdditions }); slow {
+	piece := "add"
+	c.w.set(func() {
+		if slow, unfinished = c.w.slowAdditions, c.w.backlog[c.queue]; c.w.backlog != nil {
+			piece, c.w.backlog[c.queue] = fmt.Sprint("add ", c.queue), max(unfinished-1, 0)
+		}
+	})
+	if slow {
 		time.Sleep(20 * time.Second)
 	}
-	return errors.Join(emit(c.queue, []byte("add")), c.w.step("send additions"))
+	return unfinished, errors.Join(emit(c.queue, []byte(piece)), c.w.step("send additions"))
 }
 
-func (c capture) Removals(emit round.Emit) error { return emit(c.queue, []byte("remove")) }
-func (capture) Close()                           {}
+func (c capture) Removals(early round.Early, emit round.Emit) error {
+	return emit(c.queue, []byte([]string{"remove", "trim streams", "remove early"}[early]))
+}
+
+func (capture) Close() {}
 
 type definitions struct{ w *world }
 
@@ -239,6 +271,10 @@ type writer struct {
 }
 
 func (w *writer) Write(_ context.Context, _ round.Target, piece []byte) error {
+	var full bool
+	if w.w.set(func() { full = w.w.noSpace }); full && string(piece) == "add" {
+		return round.ErrNoSpace
+	}
 	w.pending = true
 	return w.w.step(string(piece))
 }

@@ -44,16 +44,19 @@ type Config struct {
 	RecoveryEpochs func() map[uint64]uint64
 	// MetaRecoveryEpoch is the same for the meta group.
 	MetaRecoveryEpoch func() uint64
-	Level             func() uint64
-	Now               func() time.Time // the cluster time
-	Memory            *budget.Budget
-	Logger            *slog.Logger
+	// DiskShortage returns how far this node's free disk space is below its limit.
+	DiskShortage func() uint64
+	Level        func() uint64
+	Now          func() time.Time // the cluster time
+	Memory       *budget.Budget
+	Logger       *slog.Logger
 }
 
 // Follower copies the primary.
 type Follower struct {
 	cfg     Config
 	changed chan struct{}
+	space   spacePlan // outlasts the epoch that a disk alarm ends
 }
 
 // New returns a Follower, which does nothing until Run is called.
@@ -87,7 +90,7 @@ func (f *Follower) Run(ctx context.Context) {
 
 // follow runs rounds until the epoch has ended or must end. It reports whether any round succeeded.
 func (f *Follower) follow(ctx context.Context, claimed pair.State) (succeeded bool) {
-	c := newCopier(&f.cfg, claimed)
+	c := newCopier(&f.cfg, claimed, &f.space)
 	defer c.close()
 	retry := backoff.Exponential{First: hurriedPeriod, Limit: period}
 	for ctx.Err() == nil {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/metrics"
@@ -27,6 +28,10 @@ type Gate struct {
 	Store  Store
 	Now    func() time.Time // the cluster time
 	Logger *slog.Logger
+	// FindLeftovers is topology.Topology.Leftovers.
+	FindLeftovers func() []string
+
+	cleanEpoch atomic.Uint64 // an epoch of the pair in which there are no leftovers
 }
 
 // Refusal returns the reason why the cluster refuses clients and changes, or "" if it is open.
@@ -74,10 +79,11 @@ func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
 // Health returns the facts for the health model.
 func (g *Gate) Health() health.Pair {
 	s, now := g.Store.Get(), g.Now()
-	p := health.Pair{Refusal: standby.Refusal(s), Blocking: standby.BlocksPublishers(s, now)}
+	p := health.Pair{Refusal: standby.Refusal(s), Blocking: standby.BlocksPublishers(s, now), Leftovers: len(g.Leftovers())}
 	if s.Role != pair.None {
 		p.Role, p.State = string(s.Role), string(standby.Describe(s, now).State)
 		p.Lag, p.LagKnown = s.Lag(now)
+		p.GivenUp = s.Progress.GivenUp
 		p.CallsFail, p.PeerFenced = s.Peer.CallError != "", s.Peer.Role == pair.Fenced && s.Peer.Generation == s.Generation
 	}
 	return p

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -24,7 +25,9 @@ const (
 	// leaderWait limits the search for a leader, and stepTimeout the wait for its barrier and for prepared transactions.
 	leaderWait  = 5 * time.Second
 	stepTimeout = 10 * time.Second
-	// proposeTimeout limits the wait for a commit, and alarmPatience the wait for a resource alarm to clear.
+	// proposeTimeout limits the wait for a commit, and alarmPatience the wait for a memory alarm to clear. A disk alarm gets only
+	// diskPatience, because the follower may have to free the space.
+	diskPatience   = 5 * time.Second
 	proposeTimeout = time.Minute
 	alarmPatience  = time.Minute
 )
@@ -123,19 +126,20 @@ func (g *Groups) Propose(ctx context.Context, group uint64, batch []byte) (resul
 }
 
 func (g *Groups) awaitAlarms(ctx context.Context, leaderID string, group uint64, bytes int) error {
-	var timeout <-chan time.Time
-	for {
+	for began := time.Now(); ; {
 		reason, changed, blocked := g.cfg.Alarms.BlockedOn(leaderID, g.cfg.Replicas(group))
 		if !blocked || g.allowance.take(destination{group, leaderID}, uint64(bytes)) {
 			return nil
 		}
-		if timeout == nil {
-			timeout = time.After(alarmPatience)
+		patience, failure := diskPatience, round.ErrNoSpace
+		if reason == alarm.Memory.Reason() {
+			patience = alarmPatience
+			failure = fmt.Errorf("%w: its nodes have been %s for %v; clear the resource alarm", leader.ErrUnavailable, reason, patience)
 		}
 		select {
 		case <-changed:
-		case <-timeout:
-			return fmt.Errorf("%w: its nodes have been %s for %v; clear the resource alarm", leader.ErrUnavailable, reason, alarmPatience)
+		case <-time.After(patience - time.Since(began)):
+			return failure
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

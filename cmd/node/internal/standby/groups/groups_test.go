@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"reflect"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -31,9 +31,9 @@ type fake struct {
 	pieces    [][]byte
 	selectErr error
 
-	notLeading, open, strict atomic.Int32
-	applied                  atomic.Int64
-	lowDisk, blocked         atomic.Bool
+	notLeading, open, strict    atomic.Int32
+	applied                     atomic.Int64
+	lowDisk, lowMemory, blocked atomic.Bool
 }
 
 func (f *fake) Retry(ctx context.Context, _ uint64, request func(context.Context, string) error) error {
@@ -45,6 +45,9 @@ func (f *fake) Retry(ctx context.Context, _ uint64, request func(context.Context
 }
 
 func (f *fake) BlockedOn(string, []string) (string, <-chan struct{}, bool) {
+	if f.lowMemory.Load() {
+		return "low on memory", nil, f.blocked.Load()
+	}
 	return "low on disk", nil, f.blocked.Load()
 }
 
@@ -60,7 +63,10 @@ func (f *fake) AwaitTransactions(context.Context) error { return nil }
 func (f *fake) AppliedBytes() int64                     { return f.applied.Load() }
 func (f *fake) start(uint64) (round.Capture, error)     { f.open.Add(1); return f, nil }
 func (f *fake) Close()                                  { f.open.Add(-1) }
-func (f *fake) Removals(emit round.Emit) error          { return emit(2, []byte("removal")) }
+
+func (f *fake) Removals(early round.Early, emit round.Emit) error {
+	return emit(2, []byte{byte(early)})
+}
 
 func (f *fake) CheckHeadroom(int64) error {
 	if f.lowDisk.Load() {
@@ -70,7 +76,8 @@ func (f *fake) CheckHeadroom(int64) error {
 }
 
 func (f *fake) Started() round.GroupStatus {
-	return round.GroupStatus{FreezeState: queue.FreezeState{Epoch: 1, Frozen: true, Damaged: true}, Index: 2, Level: 5, Prepared: 3}
+	return round.GroupStatus{FreezeState: queue.FreezeState{Epoch: 1, Frozen: true, Damaged: true}, Index: 2, Level: 5, Prepared: 3,
+		Bytes: 4, HasRetained: true, LostRetained: 6}
 }
 
 func (f *fake) status(uint64) round.GroupStatus {
@@ -79,7 +86,8 @@ func (f *fake) status(uint64) round.GroupStatus {
 	return s
 }
 
-func (f *fake) Cut(context.Context) (cut round.Cut, _ error) {
+func (f *fake) Cut(_ context.Context, copied lineage.Point) (cut round.Cut, _ error) {
+	cut.Last, cut.OtherHistory = copied, true
 	for _, p := range f.positions {
 		cut.Changed = append(cut.Changed, p.Queue)
 	}
@@ -94,13 +102,13 @@ func (f *fake) Select(_ context.Context, queues []round.QueuePosition) (uint64, 
 	return 42, f.selectErr
 }
 
-func (f *fake) Additions(emit round.Emit) error {
+func (f *fake) Additions(share uint64, emit round.Emit) (int, error) {
 	for _, piece := range f.pieces {
 		if err := emit(1, piece); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	return nil
+	return int(share) - 1, nil
 }
 
 func must(t *testing.T, err error) {
@@ -155,8 +163,9 @@ func TestRoundCarriesLongListsAndLargePieces(t *testing.T) {
 		c, err := g.Start(t.Context(), 1, 0)
 		must(t, err)
 		time.Sleep(time.Minute) // the capture outlives the timeouts of Start
-		cut, err := c.Cut(t.Context())
-		if want, _ := f.Cut(t.Context()); err != nil || !reflect.DeepEqual(cut, want) || f.strict.Load() != 1 {
+		copied := lineage.Point{Term: 1, Began: 2, Index: 3}
+		cut, err := c.Cut(t.Context(), copied)
+		if want, _ := f.Cut(t.Context(), copied); err != nil || !reflect.DeepEqual(cut, want) || f.strict.Load() != 1 {
 			t.Fatalf("Cut returned %d queues, %v, after %d strict barriers", len(cut.Changed), err, f.strict.Load())
 		}
 		if n, err := c.Select(t.Context(), f.positions); n != 42 || err != nil || !reflect.DeepEqual(c.Started(), f.Started()) {
@@ -164,10 +173,13 @@ func TestRoundCarriesLongListsAndLargePieces(t *testing.T) {
 		}
 		var got [][]byte
 		collect := func(_ queue.ID, piece []byte) error { got = append(got, bytes.Clone(piece)); return nil }
-		must(t, errors.Join(c.Additions(collect), c.Removals(collect)))
+		if n, err := c.Additions(8, collect); n != 7 || err != nil {
+			t.Fatalf("Additions returned %d, %v", n, err)
+		}
+		must(t, c.Removals(round.EarlyAll, collect))
 		c.Close()
 		synctest.Wait()
-		if !reflect.DeepEqual(got, append(f.pieces, []byte("removal"))) || f.open.Load() != 0 {
+		if !reflect.DeepEqual(got, append(f.pieces, []byte{byte(round.EarlyAll)})) || f.open.Load() != 0 {
 			t.Errorf("received %d pieces; %d captures are open", len(got), f.open.Load())
 		}
 	})
@@ -202,7 +214,7 @@ func TestBlockedStandbyCannotKeepACaptureOpen(t *testing.T) {
 		} {
 			c, err := g.Start(t.Context(), 1, 0)
 			must(t, err)
-			err = c.Additions(func(_ queue.ID, piece []byte) error {
+			_, err = c.Additions(1, func(_ queue.ID, piece []byte) error {
 				if piece[0] == 1 {
 					provoke()
 					time.Sleep(2 * diskPoll)
@@ -230,10 +242,11 @@ func TestDiskAlarmSparesACaptureThatHoldsLittle(t *testing.T) {
 		discard := func(queue.ID, []byte) error { return nil }
 		f.applied.Add(minHeldBytes)
 		time.Sleep(5 * diskPoll)
-		must(t, c.Additions(discard))
+		_, err = c.Additions(1, discard)
+		must(t, err)
 		f.applied.Add(maxHeldBytes) // the log is released by now
 		time.Sleep(5 * diskPoll)
-		must(t, c.Removals(discard))
+		must(t, c.Removals(round.NotEarly, discard))
 	})
 }
 
@@ -244,7 +257,7 @@ func TestSmallRoundsPassAnAlarmUpToALimit(t *testing.T) {
 			var b queue.Builder
 			b.Add([]queue.ID{9}, &queue.Message{TTL: queue.NoTTL, Body: make([]byte, size-1024)})
 			_, err := g.Propose(t.Context(), group, b.SealCarried())
-			return !strings.Contains(fmt.Sprint(err), "resource alarm") // the fake log may be full
+			return !errors.Is(err, round.ErrNoSpace) // the fake log may be full
 		}
 		for range 2 {
 			f.blocked.Store(true)
@@ -298,8 +311,15 @@ func TestProposeReturnsResultsAndOnlyMessagesWaitForAlarms(t *testing.T) {
 		b.Add([]queue.ID{9}, &queue.Message{TTL: queue.NoTTL})
 		began := time.Now()
 		_, err = g.Propose(t.Context(), 1, b.SealCarried())
+		if !errors.Is(err, round.ErrNoSpace) || time.Since(began) != diskPatience {
+			t.Errorf("messages during a disk alarm returned %v after %v", err, time.Since(began))
+		}
+		f.lowMemory.Store(true)
+		b.Add([]queue.ID{9}, &queue.Message{TTL: queue.NoTTL})
+		began = time.Now()
+		_, err = g.Propose(t.Context(), 1, b.SealCarried())
 		if !errors.Is(err, leader.ErrUnavailable) || time.Since(began) != alarmPatience {
-			t.Errorf("messages during an alarm returned %v after %v", err, time.Since(began))
+			t.Errorf("messages during a memory alarm returned %v after %v", err, time.Since(began))
 		}
 		f.blocked.Store(false)
 		if _, err := g.Propose(t.Context(), 1, []byte{1, 2, 3}); !errors.Is(err, round.ErrMalformed) {

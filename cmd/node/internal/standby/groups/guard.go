@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
@@ -92,10 +93,10 @@ func (c *guarded) call(ctx context.Context, step func(context.Context) error) er
 
 func (c *guarded) Started() round.GroupStatus { return c.inner.Started() }
 
-func (c *guarded) Cut(ctx context.Context) (cut round.Cut, err error) {
+func (c *guarded) Cut(ctx context.Context, copied lineage.Point) (cut round.Cut, err error) {
 	err = c.call(ctx, func(ctx context.Context) (err error) {
 		if err = catchUp(ctx, c.replica, false); err == nil {
-			cut, err = c.inner.Cut(ctx)
+			cut, err = c.inner.Cut(ctx, copied)
 		}
 		return err
 	})
@@ -110,12 +111,18 @@ func (c *guarded) Select(ctx context.Context, queues []round.QueuePosition) (byt
 	return bytes, err
 }
 
-func (c *guarded) Additions(emit round.Emit) error {
-	defer c.released.Store(true)
-	return c.pieces(c.inner.Additions, emit)
+func (c *guarded) Additions(share uint64, emit round.Emit) (unfinished int, err error) {
+	err = c.pieces(func(emit round.Emit) (err error) {
+		unfinished, err = c.inner.Additions(share, emit)
+		return err
+	}, emit)
+	c.released.Store(unfinished == 0)
+	return unfinished, err
 }
 
-func (c *guarded) Removals(emit round.Emit) error { return c.pieces(c.inner.Removals, emit) }
+func (c *guarded) Removals(early round.Early, emit round.Emit) error {
+	return c.pieces(func(emit round.Emit) error { return c.inner.Removals(early, emit) }, emit)
+}
 
 func (c *guarded) pieces(produce func(round.Emit) error, emit round.Emit) error {
 	return c.call(c.ctx, func(ctx context.Context) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -44,6 +45,7 @@ func intoStatus(s *round.GroupStatus) func(*pb.StandbyReply) error {
 		*s = round.GroupStatus{
 			FreezeState: queue.FreezeState{Epoch: r.Epoch, Frozen: r.Frozen, Damaged: r.Damaged},
 			Index:       r.Index, Level: r.Level, Prepared: int(r.Prepared), Positions: appendPositions(s.Positions, r.Positions),
+			Bytes: r.StoredBytes, HasRetained: r.HasRetained, LostRetained: r.LostRetained,
 		}
 		return nil
 	}
@@ -131,11 +133,12 @@ func (c *remoteCapture) step(r *pb.StandbyRequest, handle func(*pb.StandbyReply)
 
 func (c *remoteCapture) Started() round.GroupStatus { return c.started }
 
-func (c *remoteCapture) Cut(ctx context.Context) (cut round.Cut, err error) {
+func (c *remoteCapture) Cut(ctx context.Context, copied lineage.Point) (cut round.Cut, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, 2*stepTimeout, errTimeout) // the leader's own timeout gives the better reason
 	defer cancel()
 	defer c.endWith(ctx)()
-	err = c.step(&pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_CUT}, func(r *pb.StandbyReply) error {
+	err = c.step(&pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_CUT, Copied: toPoint(copied)}, func(r *pb.StandbyReply) error {
+		cut.Last, cut.OtherHistory = fromPoint(r.Last), r.OtherHistory
 		cut.Changed, cut.DeadLettering = appendNumbers(cut.Changed, r.Changed), appendNumbers(cut.DeadLettering, r.DeadLettering)
 		return nil
 	})
@@ -158,22 +161,23 @@ func (c *remoteCapture) Select(ctx context.Context, queues []round.QueuePosition
 	return bytes, err
 }
 
-func (c *remoteCapture) Additions(emit round.Emit) error {
-	return c.pieces(pb.StandbyStep_STANDBY_STEP_ADDITIONS, emit)
+func (c *remoteCapture) Additions(share uint64, emit round.Emit) (unfinished int, err error) {
+	return c.pieces(&pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_ADDITIONS, Share: share}, emit)
 }
 
-func (c *remoteCapture) Removals(emit round.Emit) error {
-	return c.pieces(pb.StandbyStep_STANDBY_STEP_REMOVALS, emit)
+func (c *remoteCapture) Removals(early round.Early, emit round.Emit) error {
+	_, err := c.pieces(&pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_REMOVALS, Early: uint32(early)}, emit)
+	return err
 }
 
 // pieces joins the parts of each piece, and emits it.
-func (c *remoteCapture) pieces(step pb.StandbyStep, emit round.Emit) error {
+func (c *remoteCapture) pieces(request *pb.StandbyRequest, emit round.Emit) (unfinished int, err error) {
 	memory := c.memory.Account(budget.Reading, "")
 	defer memory.Close()
 	silence := time.AfterFunc(pieceTimeout, func() { c.cancel(errTimeout) })
 	defer silence.Stop()
 	var joined []byte
-	return c.step(&pb.StandbyRequest{Step: step}, func(r *pb.StandbyReply) error {
+	err = c.step(request, func(r *pb.StandbyReply) error {
 		silence.Stop() // the waits for memory and for the standby are not the leader's
 		defer silence.Reset(pieceTimeout)
 		size := uint64(len(joined) + len(r.Piece))
@@ -181,6 +185,7 @@ func (c *remoteCapture) pieces(step pb.StandbyStep, emit round.Emit) error {
 		case size > r.PieceBytes, r.PieceBytes > queue.MaxBatchBytes:
 			return errBadPiece
 		case !r.More:
+			unfinished = int(r.Unfinished)
 			return nil
 		case joined == nil && size == r.PieceBytes:
 			return emit(queue.ID(r.Queue), r.Piece)
@@ -198,6 +203,7 @@ func (c *remoteCapture) pieces(step pb.StandbyStep, emit round.Emit) error {
 		joined = nil
 		return emit(queue.ID(r.Queue), piece)
 	})
+	return unfinished, err
 }
 
 func (c *remoteCapture) Close() { c.cancel(errClosed) }

@@ -1,9 +1,11 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -95,15 +97,18 @@ func serveStep(stream captureStream, c round.Capture) (err error) {
 	switch r.Step {
 	case pb.StandbyStep_STANDBY_STEP_CUT:
 		var cut round.Cut
-		if cut, err = c.Cut(stream.Context()); err == nil {
+		if cut, err = c.Cut(stream.Context(), fromPoint(r.Copied)); err == nil {
+			last.Last, last.OtherHistory = toPoint(cut.Last), cut.OtherHistory
 			err = send.cut(cut)
 		}
 	case pb.StandbyStep_STANDBY_STEP_SELECT:
 		last.SelectedBytes, err = c.Select(stream.Context(), positions)
 	case pb.StandbyStep_STANDBY_STEP_ADDITIONS:
-		err = c.Additions(send.piece)
+		var unfinished int
+		unfinished, err = c.Additions(cmp.Or(r.Share, math.MaxUint64), send.piece)
+		last.Unfinished = uint64(unfinished)
 	case pb.StandbyStep_STANDBY_STEP_REMOVALS:
-		err = c.Removals(send.piece)
+		err = c.Removals(round.Early(r.Early), send.piece)
 	default:
 		err = unexpected(r.Step)
 	}
@@ -121,6 +126,7 @@ func (send sender) status(s round.GroupStatus) error {
 	}
 	return send(&pb.StandbyReply{
 		Epoch: s.Epoch, Frozen: s.Frozen, Damaged: s.Damaged, Index: s.Index, Level: s.Level, Prepared: uint64(s.Prepared),
+		StoredBytes: s.Bytes, HasRetained: s.HasRetained, LostRetained: s.LostRetained,
 	})
 }
 

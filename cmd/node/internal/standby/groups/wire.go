@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -70,6 +71,14 @@ func fromStatus(ctx context.Context, err error) error {
 		}
 	}
 	return errors.New(s.Message())
+}
+
+func toPoint(p lineage.Point) *pb.StandbyPoint {
+	return &pb.StandbyPoint{Term: p.Term, Began: p.Began, Index: p.Index}
+}
+
+func fromPoint(p *pb.StandbyPoint) lineage.Point {
+	return lineage.Point{Term: p.GetTerm(), Began: p.GetBegan(), Index: p.GetIndex()}
 }
 
 func toPositions(list []round.QueuePosition) []*pb.StandbyPosition {

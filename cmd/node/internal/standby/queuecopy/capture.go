@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
@@ -81,14 +82,18 @@ func Status(g *group.Group, since uint64) (status round.GroupStatus) {
 	_ = g.InspectChanges(since, func(s *queue.State, applied, since uint64) { // a halted replica fails the caller's read barrier
 		status = statusOf(s, applied)
 		for q := range s.ChangedAfter(since) {
-			status.Positions = append(status.Positions, round.QueuePosition{Queue: q.ID(), Position: q.Position()})
+			status.Positions = append(status.Positions, round.QueuePosition{Queue: q.ID(), Position: s.PositionOf(q)})
 		}
 	})
 	return status
 }
 
 func statusOf(s *queue.State, applied uint64) round.GroupStatus {
-	return round.GroupStatus{FreezeState: s.FreezeState(), Index: applied, Level: s.Level(), Prepared: s.PreparedCount()}
+	totals, retained := s.Totals(), s.Retained().Ledger()
+	return round.GroupStatus{
+		FreezeState: s.FreezeState(), Index: applied, Level: s.Level(), Prepared: s.PreparedCount(),
+		Bytes: totals.Bytes + totals.ScheduledBytes, HasRetained: retained.Stored > 0, LostRetained: retained.Lost,
+	}
 }
 
 // locked runs a step of the recording under the state's lock, unless the recording may have missed an entry.
@@ -111,8 +116,9 @@ func (c *Capture) locked(step func() error) (err error) {
 func (c *Capture) Started() round.GroupStatus { return c.started }
 
 // Cut implements round.Capture. It does not wait.
-func (c *Capture) Cut(context.Context) (cut round.Cut, err error) {
+func (c *Capture) Cut(_ context.Context, copied lineage.Point) (cut round.Cut, err error) {
 	err = c.locked(func() (err error) {
+		cut.Last, cut.OtherHistory = c.state.Lineage().Last(), !c.state.Lineage().Contains(copied)
 		cut.Changed, cut.DeadLettering, err = c.recording.Cut()
 		return err
 	})
@@ -138,20 +144,26 @@ func (c *Capture) Select(_ context.Context, queues []round.QueuePosition) (uint6
 }
 
 // Additions implements round.Capture.
-func (c *Capture) Additions(emit round.Emit) error {
-	defer c.hold.Release()
+func (c *Capture) Additions(share uint64, emit round.Emit) (unfinished int, err error) {
 	reading := int64(min(2*c.bytes, maxReadingBytes))
 	c.memory.Charge(reading) // without waiting, because the hold keeps disk space from being freed
 	defer c.memory.Release(reading)
-	err := c.recording.Additions(bodies{c}, c.unlessClosed(emit))
-	if errors.Is(err, queue.ErrCopyAhead) {
-		return fmt.Errorf("%w: %w", round.ErrDiverged, err)
+	if unfinished, err = c.recording.AdditionsUpTo(share, bodies{c}, c.unlessClosed(emit)); unfinished == 0 {
+		c.hold.Release()
 	}
-	return err
+	if errors.Is(err, queue.ErrCopyAhead) {
+		err = fmt.Errorf("%w: %w", round.ErrDiverged, err)
+	}
+	return unfinished, err
 }
 
 // Removals implements round.Capture.
-func (c *Capture) Removals(emit round.Emit) error { return c.recording.Removals(c.unlessClosed(emit)) }
+func (c *Capture) Removals(early round.Early, emit round.Emit) error {
+	if early == round.NotEarly {
+		return c.recording.Removals(c.unlessClosed(emit))
+	}
+	return c.recording.EarlyRemovals(early == round.EarlyRetention, c.unlessClosed(emit))
+}
 
 func (c *Capture) unlessClosed(emit round.Emit) round.Emit {
 	return func(id queue.ID, piece []byte) error {

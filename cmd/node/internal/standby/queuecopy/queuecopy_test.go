@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
@@ -93,7 +95,7 @@ func selected(t *testing.T, primary, standby *fakeGroup, memory *budget.Budget) 
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	cut, err := c.Cut(t.Context())
+	cut, err := c.Cut(t.Context(), lineage.Point{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +125,8 @@ func runRound(t *testing.T, primary, standby *fakeGroup, cfg WriterConfig) error
 	emit := func(id queue.ID, piece []byte) error {
 		return w.Write(t.Context(), round.Target{Queue: id + shift, Group: 1, Name: fmt.Sprint(id)}, piece)
 	}
-	return errors.Join(c.Additions(emit), w.Flush(t.Context()), c.Removals(emit), w.Flush(t.Context()))
+	_, err = c.Additions(math.MaxUint64, emit)
+	return errors.Join(err, w.Flush(t.Context()), c.Removals(round.NotEarly, emit), w.Flush(t.Context()))
 }
 
 func TestRoundCopiesWithinAnyBudget(t *testing.T) {
@@ -207,7 +210,7 @@ func TestCloseEndsRunningAdditions(t *testing.T) {
 		t.Fatal(err)
 	}
 	pieces := 0
-	err = c.Additions(func(queue.ID, []byte) error {
+	_, err = c.Additions(math.MaxUint64, func(queue.ID, []byte) error {
 		pieces++
 		c.Close()
 		return nil
@@ -225,7 +228,7 @@ func TestReplacedStateFailsTheCapture(t *testing.T) {
 	}
 	defer c.Close()
 	primary.state = queue.NewState()
-	if _, err := c.Cut(t.Context()); !errors.Is(err, errReplaced) {
+	if _, err := c.Cut(t.Context(), lineage.Point{}); !errors.Is(err, errReplaced) {
 		t.Errorf("Cut = %v", err)
 	}
 }

@@ -26,7 +26,11 @@ func (r *Roles) describe(s pair.State, err error) (standby.Status, error) {
 	if err != nil {
 		return standby.Status{}, err
 	}
-	return standby.Describe(s, r.cfg.Cluster.Now()), nil
+	status := standby.Describe(s, r.cfg.Cluster.Now())
+	if r.cfg.Leftovers != nil {
+		status.Leftovers = r.cfg.Leftovers()
+	}
+	return status, nil
 }
 
 // Forget implements standby.Operator.
@@ -57,8 +61,12 @@ func (r *Roles) Promote(ctx context.Context, request standby.PromoteRequest) (st
 		err = standby.Conflict("this cluster was fenced again, because its peer was promoted too; check standby_status on both")
 	}
 	status, err := r.describe(s, err)
-	if point := promoted.Promotion.RecoveryPoint; err == nil && !point.IsZero() {
-		status.RecoveryPoint = new(point.UTC())
+	switch p := promoted.Promotion; {
+	case err != nil:
+	case p.GivenUp:
+		status.RecoveryPointGivenUp = true
+	case !p.RecoveryPoint.IsZero():
+		status.RecoveryPoint = new(p.RecoveryPoint.UTC())
 	}
 	return status, err
 }

@@ -48,12 +48,14 @@ type Cluster interface {
 	AwaitSettled(ctx context.Context) error
 }
 
-// Config holds the dependencies of Roles. All are required.
+// Config holds the dependencies of Roles. All but Leftovers are required.
 type Config struct {
 	Store   standby.Store
 	Caller  standby.Caller
 	Cluster Cluster
 	Checker Checker
+	// Leftovers returns standby.Status.Leftovers. It may be nil.
+	Leftovers func() []string
 	// DefaultUser is the cluster's default user. If it exists, it becomes a local user when the cluster joins a pair as the standby.
 	DefaultUser string
 	// Follow copies the primary until ctx ends. It runs while this node leads the meta group of a standby.

@@ -6,10 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -27,15 +31,22 @@ type snapshot struct {
 	parts  []round.PartChanges
 	// blocked, if set, says why the removals and deletions must wait for a later round.
 	blocked error
+	// diverged, if set, says why the standby must apply nothing.
+	diverged error
 }
 
 type groupCapture struct {
 	round.Capture
 	id       uint64
+	started  round.GroupStatus
 	cut      round.Cut
 	selected bool // whether the group has anything to send
 	diverged error
 	bytes    uint64
+}
+
+func (g *groupCapture) failed(err error) error {
+	return fmt.Errorf("queue group %d of the primary: %w", g.id, err)
 }
 
 // take reads everything that can remove a message from the standby before any group is cut. A message that was removed by then has
@@ -58,7 +69,7 @@ func (s *snapshot) take(ctx context.Context, positions map[queue.ID]queue.Positi
 		return err
 	}
 	err := each(s.groups, func(g *groupCapture) (err error) {
-		if g.cut, err = g.Cut(ctx); err != nil {
+		if g.cut, err = g.Cut(ctx, s.request.History[g.id]); err != nil || g.cut.OtherHistory {
 			return err
 		}
 		return s.selectQueues(ctx, g, positions)
@@ -67,7 +78,14 @@ func (s *snapshot) take(ctx context.Context, positions map[queue.ID]queue.Positi
 		return err
 	}
 	s.summarize()
-	return nil
+	own := s.cfg.Level()
+	for _, g := range s.groups { // the level may have risen during the round
+		own = max(own, g.started.Level)
+	}
+	if own >= level.Sixth {
+		s.describeHistory()
+	}
+	return checkLevel(own, s.request)
 }
 
 func (s *snapshot) start(ctx context.Context) error {
@@ -77,7 +95,7 @@ func (s *snapshot) start(ctx context.Context) error {
 	return each(s.groups, func(g *groupCapture) error {
 		capture, err := s.cfg.Groups.Start(ctx, g.id, s.request.Since[g.id])
 		if err == nil {
-			g.Capture = capture
+			g.Capture, g.started = capture, capture.Started()
 		}
 		return err
 	})
@@ -102,7 +120,7 @@ func (s *snapshot) readDefinitions(ctx context.Context) (err error) {
 // belong to the next round.
 func (s *snapshot) selectQueues(ctx context.Context, g *groupCapture, positions map[queue.ID]queue.Position) (err error) {
 	var queues []round.QueuePosition
-	for _, id := range g.cut.Changed {
+	for _, id := range rotated(g.cut.Changed, s.header.At) {
 		if s.export.Queues[id] == g.id {
 			queues = append(queues, round.QueuePosition{Queue: id, Position: positions[id]})
 		}
@@ -122,20 +140,37 @@ func (s *snapshot) summarize() {
 	final := s.pair.Frozen && s.pair.Switchover.Active
 	s.header.Indexes = make(map[uint64]uint64, len(s.groups))
 	for _, g := range s.groups {
-		started := g.Started()
+		started := &g.started
 		s.header.Indexes[g.id] = started.Index
 		s.header.Bytes += g.bytes
 		final = final && started.Frozen && started.Epoch == s.pair.Epoch && started.Prepared == 0
-		s.blocked = cmp.Or(g.diverged, s.blocked)
+		s.diverged = cmp.Or(s.diverged, g.diverged)
 		for _, id := range g.cut.DeadLettering {
 			// The standby would delete such a queue, while the targets of its dead letters may have been cut without them.
 			if _, copied := s.export.Queues[id]; !copied && !s.cfg.Defined(id) {
-				s.blocked = cmp.Or(s.blocked, errDraining)
+				s.blocked = errDraining
 			}
 		}
 	}
 	if final {
 		s.header.Final = s.pair.Switchover.Attempt
+	}
+}
+
+// describeHistory completes the header, unless the standby has copied another history. Its history then stays empty, which stops the standby.
+func (s *snapshot) describeHistory() {
+	last, same := s.cfg.MetaLineage(s.request.History[0])
+	h := s.header
+	h.History, h.Stored, h.Early = map[uint64]lineage.Point{0: last}, new(uint64), min(s.request.Early, round.EarlyAll)
+	for _, g := range s.groups {
+		h.History[g.id], same = g.cut.Last, same && !g.cut.OtherHistory
+		*h.Stored += g.started.Bytes
+		h.LostRetained += g.started.LostRetained
+	}
+	if same {
+		s.header = h
+	} else {
+		s.diverged = round.ErrDiverged
 	}
 }
 
@@ -150,6 +185,15 @@ func (s *snapshot) close() {
 	}
 }
 
+// rotated returns a list that starts at another item in each round, so that no item always comes after the round's time limit.
+func rotated[T any](list []T, at time.Time) []T {
+	if len(list) == 0 {
+		return nil
+	}
+	first := rand.New(rand.NewPCG(uint64(at.UnixNano()), 0)).IntN(len(list))
+	return slices.Concat(list[first:], list[:first])
+}
+
 // each runs a step in all groups at once, and returns the error of the first group that has one.
 func each(groups []*groupCapture, step func(*groupCapture) error) error {
 	errs := make([]error, len(groups))
@@ -157,7 +201,7 @@ func each(groups []*groupCapture, step func(*groupCapture) error) error {
 	for i, g := range groups {
 		steps.Go(func() {
 			if err := step(g); err != nil {
-				errs[i] = fmt.Errorf("queue group %d of the primary: %w", g.id, err)
+				errs[i] = g.failed(err)
 			}
 		})
 	}

@@ -12,8 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -34,7 +36,8 @@ type Config struct {
 	Parts       []round.Part
 	// RecoveryEpochs returns the number of forced recoveries of each queue group, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
-	Defined        func(queue.ID) bool // reports whether a queue is in this node's definitions
+	MetaLineage    func(earlier lineage.Point) (last lineage.Point, contained bool) // see meta.MirrorStore.Lineage
+	Defined        func(queue.ID) bool                                              // reports whether a queue is in this node's definitions
 	Level          func() uint64
 	Now            func() time.Time // the cluster time
 	Memory         *budget.Budget
@@ -86,8 +89,8 @@ func (s *Source) Serve(ctx context.Context, body io.Reader, response standby.Res
 	var recording sync.WaitGroup
 	defer recording.Wait()
 	recording.Go(func() { s.record(ctx, p, request.Report, at) })
-	if level := s.cfg.Level(); request.Level < level {
-		return fmt.Errorf("%w: the primary is at cluster level %d, and the standby at %d; upgrade the standby", standby.ErrConflict, level, request.Level)
+	if err := checkLevel(s.cfg.Level(), request); err != nil {
+		return err
 	}
 	if request.ReportOnly || !session.update(request) {
 		s.logBreak(session.respondEmpty(response, round.Header{Resend: !request.ReportOnly}))
@@ -108,6 +111,13 @@ func (s *Source) logBreak(err error) {
 	if err != nil {
 		s.cfg.Logger.Debug("cannot write a round to the standby", "error", err)
 	}
+}
+
+func checkLevel(own uint64, request *round.Request) error {
+	if request.Level < own {
+		return fmt.Errorf("%w: the primary is at cluster level %d, and the standby at %d; upgrade the standby", standby.ErrConflict, own, request.Level)
+	}
+	return nil
 }
 
 func checkPair(p *pair.State, ask *round.Ask) error {
@@ -138,6 +148,7 @@ func (s *Source) record(ctx context.Context, p pair.State, report round.Report, 
 	}
 	progress.Reported, progress.BytesLeft, progress.RecoveryEpochs = at, report.BytesLeft, report.RecoveryEpochs
 	progress.Error, progress.Stopped = fmt.Sprintf("%.*s", maxErrorRunes, report.Error), report.Stopped
+	progress.GivenUp = report.GivenUp && s.cfg.Level() >= level.Sixth
 	if err := s.cfg.Store.SetProgress(ctx, p, progress); err != nil { // the lag grows until a later request succeeds
 		s.cfg.Logger.Debug("cannot store the standby's progress", "error", err)
 	}

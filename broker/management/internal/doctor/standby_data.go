@@ -1,0 +1,28 @@
+package doctor
+
+import "github.com/warrenmq/warren/internal/health"
+
+// explainByStandby adapts a finding to the cluster's role in its pair.
+func (c *Cluster) explainByStandby(f *Finding) {
+	lost := f.Kind == health.MessagesUnavailable || f.Kind == health.EntriesUnavailable || (f.Kind == "messages_discarded" && f.Cause == "corrupt")
+	switch p := &c.Health.Pair; {
+	case lost && p.Role == "primary" && p.State != "diverged":
+		f.Remedy += " " + health.StandbyKeepsLosses
+	case f.Kind == health.ResourceAlarm && f.Cause == "disk" && p.Role == "standby":
+		f.Evidence = []string{"Copying waits. The standby frees space by itself if the primary's data fits on its disks."}
+		f.Remedy = "If this lasts, give the node more disk space, or reduce the data on the primary."
+	}
+}
+
+// leftovers reports the objects that a promotion has left under a temporary name. It does not name them, because the user may not see them.
+func (c *Cluster) leftovers() []Finding {
+	n := c.Health.Pair.Leftovers
+	if n == 0 {
+		return nil
+	}
+	return []Finding{{
+		Kind: "promotion_leftovers", Severity: Warning, Summary: "A promotion has left " + count(n, "object") + " under a temporary name",
+		Evidence: []string{"The primary had replaced a queue or an exchange, and the standby needed both versions for its messages."},
+		Remedy:   "warrenctl standby_status lists them. " + health.LeftoverRemedy,
+	}}
+}

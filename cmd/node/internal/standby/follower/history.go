@@ -1,0 +1,48 @@
+package follower
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+var errOtherHistory = errors.New("the primary's history does not contain what this standby has copied, for example because it was " +
+	"started from an earlier copy of its disks, so each cluster may have messages that the other lacks")
+
+// checkHistory returns an error if the primary may have lost data that the standby has. It runs before anything of a round is applied.
+func checkHistory(known *pair.Progress, h *round.Header) error {
+	for _, group := range slices.Sorted(maps.Keys(known.RecoveryEpochs)) {
+		switch epoch, exists := h.RecoveryEpochs[group]; {
+		case !exists:
+			return errOtherHistory
+		case epoch == known.RecoveryEpochs[group]:
+		case group == 0:
+			return errors.New("the primary's meta group was recovered by force, and may have lost definitions that the standby has")
+		default:
+			return fmt.Errorf("queue group %d of the primary was recovered by force, and may have lost messages that the standby has", group)
+		}
+	}
+	switch {
+	case len(known.History) == 0: // the primary was below level 6, or this is the first round
+	case len(h.History) == 0:
+		return errOtherHistory
+	case h.LostRetained != known.LostRetained:
+		return errors.New("the primary has lost retained MQTT messages through corruption, and the standby may have their last copy")
+	}
+	return nil
+}
+
+// advancesHistory reports whether a round can bring messages or definitions that the stored history does not cover. The meta group of the
+// primary advances in every round, because it stores the standby's progress.
+func advancesHistory(known *pair.Progress, h *round.Header, definitions string) bool {
+	for group, point := range h.History {
+		if point != known.History[group] && (group != 0 || h.Definitions != definitions) {
+			return true
+		}
+	}
+	return false
+}
