@@ -350,6 +350,7 @@ type StandbyReply struct {
 	Last          *StandbyPoint `protobuf:"bytes,18,opt,name=last,proto3" json:"last,omitempty"`
 	OtherHistory  bool          `protobuf:"varint,19,opt,name=other_history,json=otherHistory,proto3" json:"other_history,omitempty"`
 	Unfinished    uint64        `protobuf:"varint,20,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	LostQueues    uint64        `protobuf:"varint,21,opt,name=lost_queues,json=lostQueues,proto3" json:"lost_queues,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -524,6 +525,13 @@ func (x *StandbyReply) GetUnfinished() uint64 {
 	return 0
 }
 
+func (x *StandbyReply) GetLostQueues() uint64 {
+	if x != nil {
+		return x.LostQueues
+	}
+	return 0
+}
+
 type StandbyResults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*StandbyResult       `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -686,7 +694,7 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x12\x1f\n" +
 	"\vdead_letter\x18\x04 \x01(\x04R\n" +
 	"deadLetter\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\fR\x04rest\"\xfe\x04\n" +
+	"\x04rest\x18\x05 \x01(\fR\x04rest\"\x9f\x05\n" +
 	"\fStandbyReply\x12\x12\n" +
 	"\x04more\x18\x01 \x01(\bR\x04more\x128\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\x12\x18\n" +
@@ -711,7 +719,9 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\rother_history\x18\x13 \x01(\bR\fotherHistory\x12\x1e\n" +
 	"\n" +
 	"unfinished\x18\x14 \x01(\x04R\n" +
-	"unfinished\"D\n" +
+	"unfinished\x12\x1f\n" +
+	"\vlost_queues\x18\x15 \x01(\x04R\n" +
+	"lostQueues\"D\n" +
 	"\x0eStandbyResults\x122\n" +
 	"\aresults\x18\x01 \x03(\v2\x18.warren.v1.StandbyResultR\aresults\"\xba\x01\n" +
 	"\rStandbyResult\x12\x16\n" +

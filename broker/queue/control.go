@@ -92,7 +92,8 @@ const (
 	tagFreeze    = 80
 	tagMirroring = 81
 
-	tagMirror = 82
+	tagMirror   = 82
+	tagMarkLost = 83
 
 	tagMirrorClaims = 90
 
@@ -182,6 +183,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.append(dst)
 	case Mirroring:
 		return appendTag(dst, tagMirroring, ID(c.Epoch))
+	case MarkLost:
+		return appendTag(dst, tagMarkLost, c.Queue)
 	case Renew:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagRenew, c.Queue), c.Life)
 	default:
@@ -382,6 +385,8 @@ func (r *reader) command() (Command, error) {
 		c = Freeze{Epoch: uint64(q), Frozen: r.Bool(), ForcedEpoch: r.Uint64(), CopyEpoch: r.Uint64()}
 	case tagMirroring:
 		c = Mirroring{Epoch: uint64(q)}
+	case tagMarkLost:
+		c = MarkLost{Queue: q}
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.Uint64()}
 		if c.(Renew).Life > maxEpoch {

@@ -64,7 +64,7 @@ func (s *State) applyFreeze(c Freeze) Result {
 	if before.Frozen && c.ForcedEpoch > max(before.Epoch, c.CopyEpoch) {
 		s.promote()
 	}
-	if before.Frozen && !c.Frozen && s.level >= level.Sixth {
+	if !c.Frozen && s.level >= level.Sixth { // also if the group has missed the freeze
 		s.noteExcess()
 	}
 	if c.Frozen { // no deletion can begin or fail from here on, and a seal would keep the copy out

@@ -21,6 +21,30 @@ type losses struct {
 	retainedFrom uint64
 }
 
+// MarkLost says that the next command of its entry removes messages of the queue that no replica can read, whatever reason that command
+// gives to the ledger.
+type MarkLost struct{ Queue ID }
+
+func (MarkLost) command() {}
+
+// Level returns the lowest level that supports the command.
+func (MarkLost) Level() uint64 { return level.Sixth }
+
+// LostQueues returns the number of queues that have lost messages which a standby would keep.
+func (s *State) LostQueues() (n int) {
+	for id, l := range s.losses {
+		if q := s.queues[id]; q != nil && (q.retainedFrom(l) < q.First() || len(slices.Concat(l.ranges[:]...)) > 0 || q.hasGap(l)) {
+			n++
+		}
+	}
+	return n
+}
+
+// hasGap reports whether a stream that has lost messages still lacks some after its first one.
+func (q *Queue) hasGap(l losses) bool {
+	return l.retainedFrom > 0 && q.Messages() < Distance(q.First(), q.next)
+}
+
 // lossIn returns the queue from which a command removes messages that no replica can read any more, or 0.
 func lossIn(c Command) ID {
 	switch c := c.(type) {
@@ -44,14 +68,28 @@ func lossIn(c Command) ID {
 	return 0
 }
 
-// applyRecordingLosses applies any command, and records the messages that are lost with it.
-func (s *State) applyRecordingLosses(m moment, c Command) Result {
+// applyRecordingLosses applies the last of some commands, and records the messages that are lost with it.
+func (s *State) applyRecordingLosses(m moment, commands ...Command) Result {
+	c := commands[len(commands)-1]
 	id := lossIn(c)
+	if marker, marked := commands[max(len(commands)-2, 0)].(MarkLost); marked {
+		id = marker.Queue
+	}
 	if id == 0 || s.level < level.Sixth || s.queues[id] == nil {
 		return s.apply(m, c)
 	}
 	q, l := s.queues[id], s.losses[id]
 	first, before := q.retainedFrom(l), q.liveNumbers()
+	var former []Range // a copy may have a dead letter's message under its former sequence number
+	if drop, is := c.(DropDeadLetters); is {
+		for _, r := range drop.Ranges {
+			for _, d := range q.AppendDeadLetters(nil, r) {
+				if d.Seq > 0 {
+					former = append(former, Range{First: d.Seq, Last: d.Seq})
+				}
+			}
+		}
+	}
 	result := s.apply(m, c)
 	if result.Count == 0 {
 		return result
@@ -59,6 +97,7 @@ func (s *State) applyRecordingLosses(m moment, c Command) Result {
 	if q.settings.Stream {
 		l.retainedFrom = first
 	}
+	l.ranges[queuedList] = joinRanges(l.ranges[queuedList], former)
 	for kind, after := range q.liveNumbers() {
 		l.ranges[kind] = joinRanges(l.ranges[kind], slices.Collect(without(slices.Values(before[kind]), after)))
 	}

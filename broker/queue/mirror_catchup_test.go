@@ -99,6 +99,55 @@ func TestTheCopyKeepsWhatTheSourceLoses(t *testing.T) {
 	p.copy.expect(1, queuedList, 10)
 }
 
+func TestTheCopyKeepsMessagesThatAreGivenUpOrLostAsDeadLetters(t *testing.T) {
+	p := newLevel6Pair(t, Settings{DeadLetters: true})
+	p.source.fill(1, 4, 10)
+	p.round()
+	remove := func(kind SettleKind, seq uint64) Command {
+		return Settle{Queue: 1, Kind: kind, Ranges: []Range{{First: seq, Last: seq}}, Bytes: UnknownBytes}
+	}
+	if p.source.do(remove(Expire, 3)); p.source.state.LostQueues() != 0 {
+		t.Error("a queue without losses counts as lost")
+	}
+	p.source.do(MarkLost{Queue: 1}, remove(Delete, 1), remove(Delete, 2),
+		DropDeadLetters{Queue: 1, As: DeadLetterCorrupt, Ranges: []Range{{First: 1, Last: 1}}})
+	p.round()
+	if p.copy.expect(1, queuedList, 1, 3, 4); p.source.state.LostQueues() != 1 {
+		t.Error("the queue does not count as lost")
+	}
+}
+
+func TestAThawNotesAQueueThatAwaitsRemovals(t *testing.T) {
+	p := newLevel6Pair(t, Settings{MaxLength: Limit{Set: true, N: 4}})
+	p.source.fill(1, 2, 10)
+	p.round()
+	p.source.do(ackOf(1, 2, 2))
+	p.source.fill(1, 2, 10)
+	p.standby.mustWrite(p.pieces()[0])
+	p.copy.reload()
+	p.standby.freeze(false)
+	if next, messages, _ := p.copy.state.Excess(1); next != 5 || messages != 4 {
+		t.Errorf("the excess is %d messages below %d", messages, next)
+	}
+}
+
+func TestQueuesAboveTheirShareStillShareReads(t *testing.T) {
+	const queues, entries = 20, 8
+	p := newLevel6Pair(t, make([]Settings, queues)...)
+	for n := range entries {
+		var b Builder
+		for id := range ID(queues) {
+			b.Add([]ID{id + 1}, &Message{Body: make([]byte, 1000), TTL: NoTTL})
+			b.Add([]ID{id + 1}, &Message{Body: make([]byte, n%2*2000), TTL: NoTTL})
+		}
+		p.source.publishBuilt(&b)
+	}
+	p.primary.share = 4000
+	if p.round(); p.source.reads > 4*entries || !slices.Equal(p.copy.held(queues), p.source.held(queues)) {
+		t.Errorf("%d reads of %d entries have copied %d messages", p.source.reads, entries, len(p.copy.held(queues)))
+	}
+}
+
 func TestTheCopyOfAStreamKeepsLostSegmentsUntilRetentionPassesThem(t *testing.T) {
 	p := newLevel6Pair(t, Settings{Stream: true})
 	p.source.fill(1, 7, 10)

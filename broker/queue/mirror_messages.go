@@ -114,6 +114,7 @@ func (c *addMessages) applyTo(q *Queue, s *State, m moment, command *mirror) Sta
 		s.load.open(command.messages.batch, section)
 		c.load(q, m, s.load.read(), command.first, have)
 		s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
+		s.awaitRemovals(q, true)
 	}
 	switch c.kind {
 	case queuedList:

@@ -297,6 +297,7 @@ func (c *setDelivery) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	if q.next == c.last+1 && q.messages > 0 && !q.settings.Stream {
 		q.bytes = c.bytes
 	}
+	s.awaitRemovals(q, q.next > c.last+1)
 	delete(s.presettled, q.id)
 	if c.presettled.First > 0 && !q.settings.Stream { // no leader has term 0, so the next one removes the messages
 		put((*map[ID]presettledRange)(&s.presettled), q.id, presettledRange{Range: c.presettled})

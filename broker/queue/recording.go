@@ -48,6 +48,21 @@ func (s *State) ChangedAfter(since uint64) iter.Seq[*Queue] {
 // Lineage returns the identity of the entries that the state has applied since level 6. The caller must not modify or retain it.
 func (s *State) Lineage() *lineage.History { return &s.lineage }
 
+// storedMessageBytes estimates what a message takes on a disk besides its body.
+const storedMessageBytes = 64
+
+// StoredBytes estimates the size of all messages, in the way that Recording.Select does.
+func (s *State) StoredBytes() uint64 {
+	t := &s.totals
+	bytes := t.Bytes + t.ScheduledBytes + storedMessageBytes*(t.Messages+t.Scheduled+t.DeadLetters)
+	if t.DeadLetters > 0 {
+		for _, q := range s.holding {
+			bytes += q.deadBytes
+		}
+	}
+	return bytes
+}
+
 // ErrCopyAhead means that the copy of a queue has numbers that its source has not assigned.
 var ErrCopyAhead = errors.New("the copy is ahead of its source")
 
@@ -220,5 +235,5 @@ func (r *Recording) Select(id ID, p Position) (bytes uint64, err error) {
 	if q.copy.last != q.cut.last {
 		r.unsent = append(r.unsent, q)
 	}
-	return q.copy.bytes, nil
+	return q.copy.bytes + storedMessageBytes*q.copy.messages, nil
 }

@@ -44,35 +44,23 @@ func (r *Recording) Additions(bodies RecordedBodies, emit func(id ID, piece []by
 // more, with which the next call continues. The queues that fit in their share come first.
 func (r *Recording) AdditionsUpTo(share uint64, bodies RecordedBodies, emit func(id ID, piece []byte) error) (unfinished int, err error) {
 	w := additionWriter{log: logReader{bodies: bodies}, emit: emit, share: share}
-	var small, large []*recordedQueue
-	for _, q := range r.unsent {
-		if q.copy.bytes <= share {
-			small = append(small, q)
-		} else {
-			large = append(large, q)
-		}
-	}
-	for len(small) > 0 {
-		n := smallQueues(small)
-		if err := w.writeQueues(small[:n]); err != nil {
+	slices.SortStableFunc(r.unsent, func(a, b *recordedQueue) int { return cmp.Compare(min(a.copy.bytes, share), min(b.copy.bytes, share)) })
+	for queues := r.unsent; len(queues) > 0; {
+		n := smallQueues(queues, share)
+		if err := w.writeQueues(queues[:n]); err != nil {
 			return 0, err
 		}
-		small = small[n:]
-	}
-	for i := range large {
-		if err := w.writeQueues(large[i : i+1]); err != nil {
-			return 0, err
-		}
+		queues = queues[n:]
 	}
 	r.unsent = slices.DeleteFunc(r.unsent, func(q *recordedQueue) bool { return q.copy.last == q.cut.last })
 	return len(r.unsent), nil
 }
 
-// smallQueues returns how many queues from the start of the list fit in prefetchBytes together, but at least 1.
-func smallQueues(queues []*recordedQueue) int {
+// smallQueues returns how many queues from the start of the list fit in prefetchBytes with their shares, but at least 1.
+func smallQueues(queues []*recordedQueue, share uint64) int {
 	size := uint64(0)
 	for i, q := range queues {
-		if size += q.copy.bytes + prefetchOverhead*q.copy.messages; size > prefetchBytes {
+		if size += min(q.copy.bytes+prefetchOverhead*q.copy.messages, share); size > prefetchBytes {
 			return max(i, 1)
 		}
 	}
@@ -219,18 +207,22 @@ type logReader struct {
 	batch      []byte
 }
 
-// prefetch reads the messages of several queues in log order, because queues share entries. If the messages are larger than estimated, it
-// leaves the rest to be read on demand.
-func (r *logReader) prefetch(queues []*recordedQueue) error {
+// prefetch reads the shares of several queues in log order, because queues share entries. If the estimated sizes are wrong, it leaves the
+// rest to be read on demand.
+func (r *logReader) prefetch(queues []*recordedQueue, share uint64) error {
 	r.prefetched, r.index = nil, 0
 	if len(queues) < 2 {
 		return nil
 	}
 	var refs []Ref
 	for _, q := range queues {
+		size := uint64(0)
 		for kind := range listKinds {
 			for a := range q.additions(kind) {
-				refs = append(refs, a.ref)
+				if refs = append(refs, a.ref); size >= share {
+					break
+				}
+				size += a.bytes + spanBytes
 			}
 		}
 	}
@@ -265,6 +257,11 @@ func (r *logReader) read(ref Ref) (m Message, err error) {
 	if err == nil {
 		m, err = r.messages.Read(r.batch, ref.Ordinal)
 	}
+	if _, partial := r.prefetched[ref.Index]; err != nil && partial { // the message was beyond the estimated share
+		delete(r.prefetched, ref.Index)
+		r.index = 0
+		return r.read(ref)
+	}
 	if err != nil {
 		return m, fmt.Errorf("log entry %d: %w", ref.Index, err)
 	}
@@ -288,7 +285,7 @@ type additionWriter struct {
 }
 
 func (w *additionWriter) writeQueues(queues []*recordedQueue) error {
-	if err := w.log.prefetch(queues); err != nil {
+	if err := w.log.prefetch(queues, w.share); err != nil {
 		return err
 	}
 	for _, q := range queues {

@@ -137,7 +137,7 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 		if s.freeze.Frozen && !mirrored {
 			answers[i] = s.applyFrozen(m, c)
 		} else {
-			answers[i] = s.applyRecordingLosses(m, c)
+			answers[i] = s.applyRecordingLosses(m, e.Commands[:i+1]...)
 		}
 		s.openLedgers()
 	}
@@ -204,6 +204,9 @@ func (s *State) apply(m moment, c Command) Result {
 	case Freeze:
 		return s.applyFreeze(c)
 	case Mirroring: // see beginMirroring
+		return Result{Status: Applied}
+	case MarkLost: // see applyRecordingLosses
+		s.level = max(s.level, c.Level())
 		return Result{Status: Applied}
 	case ChangeFlows:
 		return s.changeFlows(c)

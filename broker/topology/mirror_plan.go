@@ -31,6 +31,8 @@ type MirrorOptions struct {
 	Remove bool
 	// Place chooses the standby's group for a new queue. The argument belongs to the primary's definitions.
 	Place func(*Queue) (group uint64, err error)
+	// Risky, if set, is called if the plan cannot postpone a change that could lose a message, because the earlier settings could too.
+	Risky func()
 }
 
 // MirrorBatch is the content of one log entry.
@@ -247,11 +249,19 @@ func (p *mirrorPlan) matchPolicies(have, want *vhost) {
 		}
 	}
 	if all := len(changes); all > 0 && !p.Remove {
-		if changes = earlyPolicies(have, want, changes); len(changes) < all {
+		var risky bool
+		if changes, risky = earlyPolicies(have, want, changes); len(changes) < all {
 			p.postponedPolicies[have.name], p.kept = true, true
 		}
+		p.noteRisk(risky)
 	}
 	p.addPolicies(have.name, changes)
+}
+
+func (p *mirrorPlan) noteRisk(risky bool) {
+	if risky && p.Risky != nil {
+		p.Risky()
+	}
 }
 
 // addPolicies adds one step for all changes, or several if they do not fit in a batch.
@@ -303,8 +313,10 @@ func (p *mirrorPlan) putQueues() {
 			s.group = q.Group
 			p.add(s)
 		case old != nil && (q.Hidden() || sameStep(putQueue{*old}, putQueue{q})):
-		case old == nil, p.Remove, !p.postponedPolicies[q.VHost] && harmless(p.have.Settings(old), p.have.Settings(&q)),
-			discardsMore(p.have.Settings(old), p.have.Settings(&q)):
+		case old == nil, p.Remove, !p.postponedPolicies[q.VHost] && harmless(p.have.Settings(old), p.have.Settings(&q)):
+			p.add(putQueue{q})
+		case discardsMore(p.have.Settings(old), p.have.Settings(&q)):
+			p.noteRisk(!harmless(p.have.Settings(old), p.have.Settings(&q)))
 			p.add(putQueue{q})
 		default:
 			p.kept = true

@@ -11,8 +11,8 @@ import (
 // wait if the earlier settings would discard messages that the primary still has, because those may exist nowhere else after a promotion.
 
 // earlyPolicies returns the changes that apply before the additions. Policies that match the same queue or exchange change together, so
-// that no object gets a combination that it never had.
-func earlyPolicies(have, want *vhost, changes []policyChange) (early []policyChange) {
+// that no object gets a combination that it never had. The result is risky if it has a change that could discard a message.
+func earlyPolicies(have, want *vhost, changes []policyChange) (early []policyChange, risky bool) {
 	g := newPolicyGroups(have, want, changes)
 	settings := func(v *vhost, q *Queue) queue.Settings {
 		effective := v.policies.ofQueue(q)
@@ -40,14 +40,14 @@ func earlyPolicies(have, want *vhost, changes []policyChange) (early []policyCha
 		waits[g.root(i)] = true
 	}
 	for _, i := range urgent {
-		waits[g.root(i)] = false
+		risky, waits[g.root(i)] = risky || waits[g.root(i)], false
 	}
 	for i, c := range changes {
 		if !waits[g.root(i)] {
 			early = append(early, c)
 		}
 	}
-	return early
+	return early, risky
 }
 
 // policyGroups is a disjoint-set forest of the indexes of policy changes.
@@ -91,13 +91,17 @@ func (g *policyGroups) root(i int) int {
 	return i
 }
 
-// harmless reports whether a change of settings at most raises limits, pauses or resumes the queue, or changes which segments stay local.
-// Any other change counts as harmful, so a new setting is safe by default.
+// harmless reports whether a change of settings at most raises limits, adds a dead-letter exchange, pauses or resumes the queue, or changes
+// which segments stay local. Any other change counts as harmful, so a new setting is safe by default.
 func harmless(old, now queue.Settings) bool {
 	for _, s := range setting.All() {
 		if s.Limit != nil && !lower(*s.Limit(&now), *s.Limit(&old)) {
 			*s.Limit(&old) = *s.Limit(&now)
 		}
+	}
+	if !old.DeadLetters {
+		old.DeadLetters, old.DeadLettersWait, old.DeadLetterExchange = now.DeadLetters, now.DeadLettersWait, now.DeadLetterExchange
+		old.HasDeadLetterKey, old.DeadLetterKey = now.HasDeadLetterKey, now.DeadLetterKey
 	}
 	old.Paused, old.Local = now.Paused, now.Local
 	return old == now
@@ -106,11 +110,10 @@ func harmless(old, now queue.Settings) bool {
 func lower(a, b queue.Limit) bool { return a.Set && (!b.Set || a.N < b.N) }
 
 // discardsMore reports whether a promotion under the old settings would discard waiting messages that the present ones keep or
-// dead-letter. A promotion never enforces a queue's length limits; see queue.State.Excess.
+// dead-letter. A promotion never enforces a queue's length limits (see queue.State.Excess), and restarts its expiry.
 func discardsMore(old, now queue.Settings) bool {
 	if old.Stream {
 		return lower(old.MaxAge, now.MaxAge) || lower(old.MaxLengthBytes, now.MaxLengthBytes)
 	}
-	dropsExpired := old.MessageTTL.Set && !old.DeadLetters
-	return lower(old.Expires, now.Expires) || (dropsExpired && (now.DeadLetters || lower(old.MessageTTL, now.MessageTTL)))
+	return !old.DeadLetters && (now.DeadLetters || lower(old.MessageTTL, now.MessageTTL)) // a message can have a TTL of its own
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/log"
@@ -211,6 +212,9 @@ func operatorRemovals(s *queue.State, index uint64, id queue.ID) (commands []que
 		case queue.DropDeadLetters:
 			c.As = queue.DeadLetterByOperator
 			command = c
+		}
+		if s.Level() >= level.Sixth {
+			commands = append(commands, queue.MarkLost{Queue: id})
 		}
 		commands = append(commands, command)
 	}

@@ -6,8 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// definedIndex tracks the last entries that changed definitions or access. A read waits until they are visible everywhere. An entry that
-// changes very many objects takes long to apply, but concerns one vhost, so reads of the other vhosts need not wait for it.
+// definedIndex tracks the last entries that changed definitions, access or the role in a pair. A read waits until they are visible
+// everywhere. An entry that changes very many objects takes long to apply, but concerns one vhost, so reads of the other vhosts
+// need not wait for it.
 type definedIndex struct {
 	last atomic.Pointer[definedEntries]
 }
@@ -20,7 +21,7 @@ type definedEntries struct {
 
 // record notes an entry's effects. Only one goroutine may call it.
 func (d *definedIndex) record(index uint64, eff *effects) {
-	if len(eff.permitted)+len(eff.limited) > 0 {
+	if len(eff.permitted)+len(eff.limited) > 0 || eff.paired {
 		d.reset(index)
 		return
 	}

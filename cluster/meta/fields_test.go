@@ -40,6 +40,7 @@ func TestSnapshotCarriesEveryField(t *testing.T) {
 		"meta.state.mqtt":     func(s any) any { return s.(*state).mqtt.Snapshot() },
 	}
 
+	s.lineage.Note(1, 9, 1)
 	snapshot, err := s.snapshot()
 	must(t, err)
 	restored, err := restoreState(snapshot, level.Known)

@@ -116,7 +116,7 @@ func promote(c *call, force bool) error {
 		c.out.warn("this cluster is fenced, and lacks everything that the other cluster has accepted since. " +
 			"If that cluster is the primary, it will be fenced in turn.")
 	case before.Role == roleStandby && before.RecoveryPointGivenUp:
-		c.out.warn(fmt.Sprintf("this standby has given up its recovery point to catch up on a full disk (lag: %s). Messages that the "+
+		c.out.warn(fmt.Sprintf("this standby has given up its recovery point to catch up (lag: %s). Messages that the "+
 			"primary has confirmed or moved between queues in that time may be lost.", known(before.LagSeconds, formatSeconds)))
 	case before.Role == roleStandby && before.RecoveryPoint != nil:
 		c.out.warn(fmt.Sprintf("the recovery point is %s (lag: %s). Messages and definitions that the primary confirmed after it may be "+

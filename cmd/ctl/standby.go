@@ -109,7 +109,7 @@ func formatPoint(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:0
 
 func describePoint(s standby.Status) string {
 	if s.RecoveryPointGivenUp {
-		return "given up, to catch up on a full disk"
+		return "given up until the standby has caught up"
 	}
 	return known(s.RecoveryPoint, formatPoint)
 }

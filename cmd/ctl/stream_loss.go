@@ -58,7 +58,7 @@ func giveUp(c *call, stream string, force bool) (err error) {
 	if len(files) > 0 {
 		// The hint is optional, and needs a tag that the user may not have.
 		if s, err := standbyStatus(c.ctx, c); err == nil && s.Role == rolePrimary && s.State != standby.Diverged {
-			c.out.warn(health.StandbyKeepsLosses)
+			c.out.warn(health.LossRemedy(s.KeepsLosses))
 		}
 	}
 	return c.out.rows(columns("file condition messages offsets waiting_for"), rows)

@@ -275,7 +275,9 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		return err
 	}
 	b.cluster.Meta = m
-	b.gate = &gate.Gate{Store: m.Pair(), Now: b.clock.Now, Logger: b.cfg.Logger, FindLeftovers: b.findLeftovers}
+	b.gate = &gate.Gate{
+		Store: m.Pair(), Now: b.clock.Now, Logger: b.cfg.Logger, Level: m.Level, AwaitVisible: m.Lease().AwaitVisible, FindLeftovers: b.findLeftovers,
+	}
 	m.Register(b.server)
 	b.slowNodes = b.newSlowNodes()
 	return nil

@@ -50,6 +50,7 @@ func (b *builder) assembleStandby() {
 		Checker: roles.Checker{
 			Health:     func(ctx context.Context) *health.Cluster { return b.management.Assess(ctx) },
 			NonDurable: pairedCluster{b, leaders}.nonDurable, User: m.User, DefaultPassword: b.cfg.First.Password,
+			LostQueues: pairedCluster{b, leaders}.lostQueues,
 		},
 		Handlers: map[string]roles.Handler{standby.CallRound: rounds.Serve, standby.CallPositions: b.positionsHandler(leaders)},
 		Logger:   b.cfg.Logger,
@@ -79,6 +80,17 @@ func (b *builder) recoveryEpochs() map[uint64]uint64 {
 		epochs[g.ID] = g.Life
 	}
 	return epochs
+}
+
+func (c pairedCluster) lostQueues(ctx context.Context) (queues int, err error) {
+	for _, group := range c.Groups() {
+		status, err := c.groups.Status(ctx, group, 0)
+		if err != nil {
+			return 0, err
+		}
+		queues += status.LostQueues
+	}
+	return queues, nil
 }
 
 func (b *builder) findLeftovers() (list []string) {

@@ -17,14 +17,19 @@ const StandbyLag = "standby_lag"
 // not have it, because those nodes are ready to serve after a promotion.
 const ClusterClosed Cause = "cluster_closed"
 
-// These remedies are shared by doctor and the commands.
-const (
-	StandbyKeepsLosses = "The standby keeps the messages that it had copied, even if they are lost or given up here. " +
+// LeftoverRemedy says what to do about Pair.Leftovers.
+const LeftoverRemedy = "Drain and delete each queue named amq.kept.N.NAME, which is the predecessor of NAME. " +
+	"Re-create each exchange NAME like warren.pending.N.NAME, and delete that one when its delayed messages are delivered."
+
+// LossRemedy tells the operator of a primary how to get lost messages back from its standby.
+func LossRemedy(keepsLosses bool) string {
+	if !keepsLosses {
+		return "The standby may have the last copy of these messages. Back it up before you give them up or run follow --overwrite."
+	}
+	return "The standby keeps the messages that it had copied, even if they are lost or given up here. " +
 		"To get them back, run warrenctl switchover on the standby, and then follow --overwrite here. " +
 		"If the standby cannot catch up, give up the messages here first."
-	LeftoverRemedy = "Drain and delete each queue named amq.kept.N.NAME, which is the predecessor of NAME. " +
-		"Re-create each exchange NAME like warren.pending.N.NAME, and delete that one when its delayed messages are delivered."
-)
+}
 
 // Pair holds the facts about a cluster and its standby or primary. The zero value describes a cluster that has neither.
 type Pair struct {
@@ -35,7 +40,8 @@ type Pair struct {
 	Blocking    bool   // max-lag blocks publishers
 	CallsFail   bool   // the primary cannot call the other cluster
 	PeerFenced  bool   // the other cluster has reported that it is fenced
-	GivenUp     bool   // the standby has given up its recovery point to free disk space
+	GivenUp     bool   // the standby has given up its recovery point; see pair.Progress
+	KeepsLosses bool   // see standby.Status
 	Leftovers   int    // the queues and exchanges that have kept a temporary name since a promotion
 }
 
@@ -58,7 +64,7 @@ func (p *Pair) problems() (found []Problem) {
 	case p.State == "stopped":
 		summary = "Copying to the standby has stopped"
 	case p.GivenUp:
-		cause, summary = "recovery_point_given_up", "The standby has given up its recovery point, to catch up on a full disk"
+		cause, summary = "recovery_point_given_up", "The standby has given up its recovery point until it has caught up"
 	case p.State == "copying":
 		summary = "The standby's first copy is not complete"
 	case !p.LagKnown:

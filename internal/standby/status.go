@@ -43,6 +43,8 @@ type Status struct {
 
 	// RecoveryPointGivenUp means that the standby has no recovery point until it has caught up, but can still be promoted by force.
 	RecoveryPointGivenUp bool `json:"recovery_point_given_up,omitempty"`
+	// KeepsLosses, on a primary, means that its standby keeps the messages that the primary loses.
+	KeepsLosses bool `json:"keeps_losses,omitempty"`
 	// Leftovers names the queues and exchanges that have kept a temporary name since a promotion.
 	Leftovers []string `json:"leftovers,omitempty"`
 
@@ -86,6 +88,12 @@ func Describe(s pair.State, now time.Time) Status {
 		status.BytesLeft = p.BytesLeft
 	}
 	return status
+}
+
+// KeepsLosses reports whether a cluster at the given level is a primary whose lost messages a switchover could bring back.
+func KeepsLosses(s pair.State, clusterLevel uint64) bool {
+	const needed = 6
+	return s.Role == pair.Primary && clusterLevel >= needed && !s.Diverged() && !s.Progress.Stopped
 }
 
 // lastError combines the error of the last round with that of the primary's last call.

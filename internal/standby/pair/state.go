@@ -113,8 +113,8 @@ type Progress struct {
 	History map[uint64]lineage.Point `json:"history,omitempty"`
 	// LostRetained, on a standby with a History, is the number of retained MQTT messages that the primary had lost by then.
 	LostRetained uint64 `json:"lost_retained,omitempty"`
-	// GivenUp means that the standby has applied removals before additions since Point, to free disk space. It can then lack messages
-	// that have moved between queues since Point.
+	// GivenUp means that the standby has applied removals, or settings that can remove messages, before the additions. It can then lack
+	// messages that have moved between queues since Point.
 	GivenUp bool `json:"given_up,omitempty"`
 
 	BytesLeft *uint64 `json:"bytes_left,omitempty"` // an estimate; nil if unknown

@@ -32,6 +32,7 @@ type GroupStatus struct {
 	Positions []QueuePosition
 
 	Bytes        uint64 // the size of all messages
+	LostQueues   int    // see queue.State.LostQueues
 	HasRetained  bool   // the group has ever stored a retained MQTT message
 	LostRetained uint64 // the number of those that it has lost
 }
@@ -86,7 +87,8 @@ type Definitions interface {
 	Export(ctx context.Context) (Export, error)
 	// Import makes the standby's definitions equal to the exported data, in the epoch of p. Unless remove is set, it postpones the changes
 	// that could lose a message (see topology.MirrorOptions), and returns true if there are any. It can be repeated after a failure at
-	// any step, and it writes nothing if there is no difference.
+	// any step, and it writes nothing if there is no difference. If such a change cannot wait, it returns ErrRisky, unless
+	// p.Progress.GivenUp is set.
 	Import(ctx context.Context, p pair.State, data []byte, remove bool) (kept bool, err error)
 	// Revision returns a number that changes whenever this node's definitions, users or permissions do.
 	Revision() uint64

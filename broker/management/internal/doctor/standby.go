@@ -9,9 +9,9 @@ func explainStandby(f *Finding) {
 		evidence = "The standby has no recovery point, so it cannot be promoted."
 		remedy = "Wait for the copy to finish. warrenctl standby_status shows the bytes left."
 	case "recovery_point_given_up":
-		evidence = "Its disk had no room for both old and new messages, so it has removed the old ones first. " +
+		evidence = "Its disk had no room for both old and new messages, or one change of a policy has both raised and lowered limits. " +
 			"A promotion now could lack messages that have moved between queues, until the old primary fails back."
-		remedy = "Wait until it has caught up. To keep the recovery point in the next outage, give the standby larger disks."
+		remedy = "Wait until it has caught up. If it had a disk alarm, give it larger disks before the next outage."
 	case "switching":
 		evidence = "Clients may be refused until it ends."
 		remedy = "If this lasts, run warrenctl switchover --abort on the standby. " +

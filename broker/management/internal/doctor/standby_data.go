@@ -7,7 +7,7 @@ func (c *Cluster) explainByStandby(f *Finding) {
 	lost := f.Kind == health.MessagesUnavailable || f.Kind == health.EntriesUnavailable || (f.Kind == "messages_discarded" && f.Cause == "corrupt")
 	switch p := &c.Health.Pair; {
 	case lost && p.Role == "primary" && p.State != "diverged":
-		f.Remedy += " " + health.StandbyKeepsLosses
+		f.Remedy += " " + health.LossRemedy(p.KeepsLosses)
 	case f.Kind == health.ResourceAlarm && f.Cause == "disk" && p.Role == "standby":
 		f.Evidence = []string{"Copying waits. The standby frees space by itself if the primary's data fits on its disks."}
 		f.Remedy = "If this lasts, give the node more disk space, or reduce the data on the primary."

@@ -14,7 +14,8 @@ func TestRemediesFitTheRoleInThePair(t *testing.T) {
 		problem     health.Problem
 		has, hasNot string
 	}{
-		"a loss on a primary":      {health.Pair{Role: "primary", State: "following"}, lost, "switchover", "purge"},
+		"a loss on a primary":      {health.Pair{Role: "primary", State: "following", KeepsLosses: true}, lost, "switchover", "purge"},
+		"a loss below level 6":     {health.Pair{Role: "primary", State: "following"}, lost, "Back it up", "switchover"},
 		"a loss without a standby": {health.Pair{}, lost, "give_up", "standby"},
 		"a loss after a promotion": {health.Pair{Role: "primary", State: "diverged"}, lost, "give_up", "standby"},
 		"a full standby":           {health.Pair{Role: "standby", State: "lagging"}, full, "disk space", "purge"},

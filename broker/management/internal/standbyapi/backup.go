@@ -24,7 +24,7 @@ func (c BackupCheck) Check(ctx context.Context, allowIncomplete bool) error {
 	s, err := c.Operator.Status(ctx)
 	incomplete := "this cluster is a standby whose first copy is incomplete, so its backup lacks messages and definitions"
 	if s.RecoveryPointGivenUp {
-		incomplete = "this cluster is a standby that has given up its recovery point to catch up on a full disk, so its backup lacks messages"
+		incomplete = "this cluster is a standby that has given up its recovery point to catch up, so its backup lacks messages"
 	}
 	switch {
 	case err != nil:

@@ -54,7 +54,7 @@ const facts = (s) => [
   ["Other cluster", `${s.peer_name} (${s.peer_urls.join(", ")})`],
   ["Lag", s.state === "diverged" ? "nothing is copied" : s.lag_seconds === null ? "unknown" : duration(1000 * s.lag_seconds)],
   s.max_lag_seconds > 0 && ["Publishers are blocked above", duration(1000 * s.max_lag_seconds)],
-  ["Recovery point", s.recovery_point ? when(Date.parse(s.recovery_point)) : s.recovery_point_given_up ? "given up, to catch up on a full disk" : "none"],
+  ["Recovery point", s.recovery_point ? when(Date.parse(s.recovery_point)) : s.recovery_point_given_up ? "given up until the standby has caught up" : "none"],
   ["Left to copy", s.bytes_left === null ? "unknown" : bytes(s.bytes_left)],
   ["Last error", s.last_error],
 ];

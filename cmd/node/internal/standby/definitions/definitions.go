@@ -103,7 +103,11 @@ func (c *Copier) Import(ctx context.Context, p pair.State, data []byte, remove b
 	if err := store.ApplyAccess(ctx, p, access); err != nil {
 		return false, err
 	}
-	batches, kept, err := c.plan(ctx, primary, topology.MirrorOptions{Shift: p.Shift, Remove: remove})
+	risky := false
+	batches, kept, err := c.plan(ctx, primary, topology.MirrorOptions{Shift: p.Shift, Remove: remove, Risky: func() { risky = true }})
+	if err == nil && risky && !p.Progress.GivenUp {
+		return false, round.ErrRisky
+	}
 	if err != nil || len(batches) == 0 {
 		return kept, err
 	}

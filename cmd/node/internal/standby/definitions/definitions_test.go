@@ -114,9 +114,19 @@ func (s *site) export(t testing.TB) round.Export {
 
 func (s *site) copy(t testing.TB, from *site, shift int64, remove bool) (kept bool) {
 	t.Helper()
-	kept, err := s.Import(context.Background(), pair.State{Shift: shift}, from.export(t).Data, remove)
+	kept, _, err := s.importAsFollower(from.export(t).Data, shift, remove)
 	must(t, err)
 	return kept
+}
+
+// importAsFollower gives up the recovery point if it must, and reports that.
+func (s *site) importAsFollower(data []byte, shift int64, remove bool) (kept, givenUp bool, err error) {
+	p := pair.State{Shift: shift}
+	if kept, err = s.Import(context.Background(), p, data, remove); errors.Is(err, round.ErrRisky) {
+		p.Progress.GivenUp = true
+		kept, err = s.Import(context.Background(), p, data, remove)
+	}
+	return kept, p.Progress.GivenUp, err
 }
 
 func must(t testing.TB, err error) {
@@ -246,8 +256,8 @@ func (s *site) checkRoutes(t *testing.T) {
 }
 
 // checkUsable checks the state that a promotion would find. The queues in before must still exist, and lose no messages that they would
-// have kept under their earlier settings, unless those would discard messages that the primary keeps.
-func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings, urgent bool) {
+// have kept under their earlier settings, unless the recovery point is given up.
+func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings, givenUp bool) {
 	t.Helper()
 	restored, err := store{s}.Definitions()
 	must(t, err)
@@ -262,7 +272,7 @@ func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings, urg
 			t.Fatalf("queue %d has the settings %+v, but the last reported ones are %+v", id, now, s.settings[id])
 		}
 		if now.Name == old.Name {
-			if !urgent && (lower(now.MaxLength, old.MaxLength) || lower(now.MessageTTL, old.MessageTTL) || lower(now.Expires, old.Expires) ||
+			if !givenUp && (lower(now.MaxLength, old.MaxLength) || lower(now.MessageTTL, old.MessageTTL) || lower(now.Expires, old.Expires) ||
 				(old.DeadLetters && (!now.DeadLetters || now.DeadLetterExchange != old.DeadLetterExchange))) {
 				t.Fatalf("the settings of a queue changed from %+v to %+v", old, now)
 			}
@@ -324,16 +334,16 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	for id := range standby.export(t).Queues {
 		before[id] = standby.settings[id]
 	}
-	routes, urgent, known := standby.listRoutes(), standby.hasLowerExpiry(primary), slices.Concat(standby.listPolicies(), primary.listPolicies())
+	routes, known := standby.listRoutes(), slices.Concat(standby.listPolicies(), primary.listPolicies())
 	if r.IntN(2) == 0 {
 		standby.cut = func(steps []byte) int { return r.IntN(len(steps)) }
 	}
-	kept, err := standby.Import(t.Context(), pair.State{Shift: shift}, e.Data, false)
+	kept, givenUp, err := standby.importAsFollower(e.Data, shift, false)
 	standby.cut, standby.revision = nil, standby.revision+1
 	if !errors.Is(err, errInterrupted) {
 		must(t, err)
 	}
-	standby.checkUsable(t, before, urgent)
+	standby.checkUsable(t, before, givenUp)
 	for _, p := range standby.listPolicies() {
 		if !slices.Contains(known, p) {
 			t.Fatalf("the primary never had the policy %s", p)
@@ -341,7 +351,7 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	}
 	remaining := standby.listRoutes()
 	for _, route := range routes {
-		if !slices.Contains(remaining, route) && !(urgent && strings.Contains(route, "alternate")) {
+		if !slices.Contains(remaining, route) && (!givenUp || !strings.Contains(route, "alternate")) {
 			t.Fatalf("a route is gone: %s", route)
 		}
 	}

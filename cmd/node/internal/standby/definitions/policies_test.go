@@ -3,6 +3,7 @@ package definitions
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/policy"
@@ -28,18 +29,6 @@ func (s *site) listPolicies() (lines []string) {
 		}
 	}
 	return lines
-}
-
-// hasLowerExpiry reports whether the standby has a policy that could discard what the primary keeps.
-func (s *site) hasLowerExpiry(primary *site) bool {
-	for _, vhost := range s.defs.VHosts() {
-		for _, p := range slices.Concat(s.defs.Policies(vhost, false), s.defs.Policies(vhost, true)) {
-			if p.Definition["expires"] != nil {
-				return !slices.Equal(s.listPolicies(), primary.listPolicies())
-			}
-		}
-	}
-	return false
 }
 
 func TestOnlyHarmlessChangesApplyBeforeTheAdditions(t *testing.T) {
@@ -86,7 +75,7 @@ func TestEachQueueHasItsEarlierOrItsPresentSettingsDuringACatchUp(t *testing.T) 
 			changes{setPolicy("a", "^a", 0, keys{"message-ttl": int64(5), "max-length": int64(9)})}, nil,
 		},
 		"a new dead-letter exchange saves expired messages": {
-			changes{setPolicy("a", "^a", 0, ttl(1000))}, changes{setPolicy("a", "^a", 0, retry(1000, "x"))}, []queue.ID{1},
+			nil, changes{setPolicy("a", "^a", 0, keys{"dead-letter-exchange": "x"})}, []queue.ID{1},
 		},
 		"a longer retention cannot wait": {
 			changes{setPolicy("s", "^s", 0, keys{"max-age": "1h"})},
@@ -107,7 +96,10 @@ func TestEachQueueHasItsEarlierOrItsPresentSettingsDuringACatchUp(t *testing.T) 
 			for _, id := range c.present {
 				want[id] = primary.settings[id]
 			}
-			standby.copy(t, primary, 0, false)
+			_, givenUp, err := standby.importAsFollower(primary.export(t).Data, 0, false)
+			if err != nil || givenUp != strings.Contains(name, "cannot wait") {
+				t.Errorf("the import returned %v; recovery point given up: %t", err, givenUp)
+			}
 			for id := queue.ID(1); id <= 3; id++ {
 				if standby.settings[id] != want[id] {
 					t.Errorf("queue %d has %+v, want %+v", id, standby.settings[id], want[id])

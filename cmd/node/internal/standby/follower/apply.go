@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
@@ -64,8 +65,7 @@ func (c *copier) beginRemovals(ctx context.Context, h round.Header) error {
 func (c *copier) applyFrame(ctx context.Context, h round.Header, f round.Frame) error {
 	switch {
 	case f.Kind == round.KindDefinitions:
-		// Before the first recovery point there is no promise to keep, so queues that the primary lacks go at once and free their space.
-		if err := c.definitions.update(ctx, h.Definitions, f.Data, !c.progress.Copied()); err != nil {
+		if err := c.importDefinitions(ctx, h, f.Data); err != nil {
 			return err
 		}
 		return c.queues.create(ctx)
@@ -79,6 +79,24 @@ func (c *copier) applyFrame(ctx context.Context, h round.Header, f round.Frame) 
 		return c.writer.Write(ctx, target, f.Data)
 	}
 	return fmt.Errorf("%w: unexpected frame of kind %d with key %d", round.ErrMalformed, f.Kind, f.Key)
+}
+
+func (c *copier) importDefinitions(ctx context.Context, h round.Header, data []byte) error {
+	// Before the first recovery point there is no promise to keep, so queues that the primary lacks go at once and free their space.
+	c.definitions.pair.Progress.GivenUp = c.progress.GivenUp
+	err := c.definitions.update(ctx, h.Definitions, data, !c.progress.Copied())
+	if !errors.Is(err, round.ErrRisky) {
+		return err
+	}
+	c.cfg.Logger.Warn("giving up the recovery point until this round is complete", "recovery_point", c.progress.Point, "reason", round.ErrRisky)
+	if next := c.progress; c.cfg.Level() >= level.Sixth {
+		next.GivenUp = true
+		if err := c.store(ctx, next); err != nil {
+			return err
+		}
+	}
+	c.definitions.pair.Progress.GivenUp = true
+	return c.definitions.update(ctx, h.Definitions, data, false)
 }
 
 func (c *copier) readEnd(f round.Frame) (complete bool, err error) {

@@ -136,3 +136,16 @@ func TestAFullStandbyKeepsItsRecoveryPointIfThePrimaryWouldNotFit(t *testing.T) 
 		})
 	}
 }
+
+func TestARiskyChangeOfDefinitionsGivesUpTheRecoveryPointForItsRound(t *testing.T) {
+	following(t, func(w *world) {
+		w.set(func() { w.risky, w.noSpace = true, true }) // the next epoch imports the definitions again
+		if w.await("import"); !w.standby.Get().Progress.GivenUp {
+			t.Errorf("the progress is %+v", w.standby.Get().Progress)
+		}
+		w.set(func() { w.noSpace = false })
+		if w.sleep(10 * time.Second); w.standby.Get().Progress.GivenUp {
+			t.Errorf("the progress is %+v", w.standby.Get().Progress)
+		}
+	})
+}

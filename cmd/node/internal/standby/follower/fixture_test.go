@@ -46,6 +46,7 @@ type world struct {
 	otherHistory                             map[uint64]bool  // by group
 	lostRetained                             uint64
 	loseInRound                              bool
+	risky                                    bool
 	noSpace                                  bool
 	primaryBytes, standbyBytes, lackingBytes uint64 // in each group
 	shortage                                 uint64
@@ -243,7 +244,11 @@ func (d definitions) Export(context.Context) (round.Export, error) {
 	return round.Export{Data: []byte("d"), Digest: "d", Queues: map[queue.ID]uint64{1: 1, 2: 2}}, d.w.step("export")
 }
 
-func (d definitions) Import(_ context.Context, _ pair.State, _ []byte, remove bool) (kept bool, _ error) {
+func (d definitions) Import(_ context.Context, p pair.State, _ []byte, remove bool) (kept bool, _ error) {
+	var risky bool
+	if d.w.set(func() { risky = d.w.risky }); risky && !remove && !p.Progress.GivenUp {
+		return false, round.ErrRisky
+	}
 	if remove {
 		return false, d.w.step("import and delete")
 	}

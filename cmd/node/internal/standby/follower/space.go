@@ -44,7 +44,7 @@ func (s *spacePlan) next(stored, shortage uint64) round.Early {
 		s.trimmedAt = time.Time{}
 	}
 	switch {
-	case !blocked, s.freeable < minFreedBytes, 2*s.freeable < s.lacking+shortage: // the sizes are estimates, and a stuck standby is worse
+	case !blocked, s.freeable < minFreedBytes, s.freeable+s.freeable/4 < s.lacking+shortage: // the sizes are only estimates
 		return round.NotEarly
 	case s.trimmedAt.IsZero():
 		return round.EarlyRetention

@@ -28,6 +28,9 @@ type Gate struct {
 	Store  Store
 	Now    func() time.Time // the cluster time
 	Logger *slog.Logger
+	Level  func() uint64
+	// AwaitVisible waits until all nodes have applied the state that this node has.
+	AwaitVisible func(context.Context) error
 	// FindLeftovers is topology.Topology.Leftovers.
 	FindLeftovers func() []string
 
@@ -51,6 +54,16 @@ func (g *Gate) LagAlarm() string {
 	return ""
 }
 
+// awaitOtherNodes lets the leaders of the queues learn of a switchover, so that their length limits spare the messages that it requeues.
+func (g *Gate) awaitOtherNodes(ctx context.Context) {
+	const patience = 250 * time.Millisecond // the clients' last settlements must still commit before the freeze
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := g.AwaitVisible(ctx); err != nil {
+		g.Logger.Warn("closing the clients before all nodes know of the switchover; length limits may drop requeued messages", "error", err)
+	}
+}
+
 // Run calls disconnect after each change that leaves the cluster closed, until ctx ends. That function disconnects the clients, and
 // returns their number.
 func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
@@ -58,7 +71,10 @@ func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
 	g.Store.Watch(func() { wait.Signal(changed) })
 	for logged := ""; ; {
 		clients := 0
-		if g.Closed() {
+		if s := g.Store.Get(); s.Closed {
+			if s.Role == pair.Fenced && !s.Frozen {
+				g.awaitOtherNodes(ctx)
+			}
 			clients = disconnect()
 		}
 		if reason := g.Refusal(); reason != logged {
@@ -83,7 +99,7 @@ func (g *Gate) Health() health.Pair {
 	if s.Role != pair.None {
 		p.Role, p.State = string(s.Role), string(standby.Describe(s, now).State)
 		p.Lag, p.LagKnown = s.Lag(now)
-		p.GivenUp = s.Progress.GivenUp
+		p.GivenUp, p.KeepsLosses = s.Progress.GivenUp, standby.KeepsLosses(s, g.Level())
 		p.CallsFail, p.PeerFenced = s.Peer.CallError != "", s.Peer.Role == pair.Fenced && s.Peer.Generation == s.Generation
 	}
 	return p

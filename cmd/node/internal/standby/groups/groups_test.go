@@ -77,7 +77,7 @@ func (f *fake) CheckHeadroom(int64) error {
 
 func (f *fake) Started() round.GroupStatus {
 	return round.GroupStatus{FreezeState: queue.FreezeState{Epoch: 1, Frozen: true, Damaged: true}, Index: 2, Level: 5, Prepared: 3,
-		Bytes: 4, HasRetained: true, LostRetained: 6}
+		Bytes: 4, LostQueues: 7, HasRetained: true, LostRetained: 6}
 }
 
 func (f *fake) status(uint64) round.GroupStatus {

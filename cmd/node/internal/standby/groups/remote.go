@@ -45,7 +45,7 @@ func intoStatus(s *round.GroupStatus) func(*pb.StandbyReply) error {
 		*s = round.GroupStatus{
 			FreezeState: queue.FreezeState{Epoch: r.Epoch, Frozen: r.Frozen, Damaged: r.Damaged},
 			Index:       r.Index, Level: r.Level, Prepared: int(r.Prepared), Positions: appendPositions(s.Positions, r.Positions),
-			Bytes: r.StoredBytes, HasRetained: r.HasRetained, LostRetained: r.LostRetained,
+			Bytes: r.StoredBytes, LostQueues: int(r.LostQueues), HasRetained: r.HasRetained, LostRetained: r.LostRetained,
 		}
 		return nil
 	}

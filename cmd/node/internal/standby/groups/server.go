@@ -126,7 +126,7 @@ func (send sender) status(s round.GroupStatus) error {
 	}
 	return send(&pb.StandbyReply{
 		Epoch: s.Epoch, Frozen: s.Frozen, Damaged: s.Damaged, Index: s.Index, Level: s.Level, Prepared: uint64(s.Prepared),
-		StoredBytes: s.Bytes, HasRetained: s.HasRetained, LostRetained: s.LostRetained,
+		StoredBytes: s.Bytes, LostQueues: uint64(s.LostQueues), HasRetained: s.HasRetained, LostRetained: s.LostRetained,
 	})
 }
 

@@ -89,10 +89,10 @@ func Status(g *group.Group, since uint64) (status round.GroupStatus) {
 }
 
 func statusOf(s *queue.State, applied uint64) round.GroupStatus {
-	totals, retained := s.Totals(), s.Retained().Ledger()
+	retained := s.Retained().Ledger()
 	return round.GroupStatus{
 		FreezeState: s.FreezeState(), Index: applied, Level: s.Level(), Prepared: s.PreparedCount(),
-		Bytes: totals.Bytes + totals.ScheduledBytes, HasRetained: retained.Stored > 0, LostRetained: retained.Lost,
+		Bytes: s.StoredBytes(), LostQueues: s.LostQueues(), HasRetained: retained.Stored > 0, LostRetained: retained.Lost,
 	}
 }
 

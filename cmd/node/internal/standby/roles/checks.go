@@ -18,6 +18,8 @@ type Checker struct {
 	User       func(name string) (auth.User, bool)
 	// DefaultPassword is the configured password of the default user. Hashes are salted, so only a known password can show that two match.
 	DefaultPassword string
+	// LostQueues returns the number of queues that have lost messages which a standby would keep. It may be nil.
+	LostQueues func(context.Context) (int, error)
 }
 
 // NonDurable describes the queues that are not copied. It omits exclusive queues, which end with their connections anyway.
@@ -34,6 +36,8 @@ type NonDurable struct {
 type uncopied struct {
 	NonDurable NonDurable       `json:"non_durable"`
 	Logins     map[string]login `json:"logins"` // of the pair's local users
+	// LostQueues is the result of Checker.LostQueues, or -1 if that has failed.
+	LostQueues int `json:"lost_queues,omitempty"`
 }
 
 // login reveals nothing new to the standby, because a round's definitions contain all password hashes.
@@ -46,6 +50,12 @@ type login struct {
 // describeUncopied runs on the primary.
 func (c *Checker) describeUncopied(ctx context.Context, localUsers []string) *uncopied {
 	u := &uncopied{NonDurable: c.NonDurable(ctx), Logins: make(map[string]login)}
+	if c.LostQueues != nil {
+		var err error
+		if u.LostQueues, err = c.LostQueues(ctx); err != nil {
+			u.LostQueues = -1
+		}
+	}
 	for _, name := range localUsers {
 		if user, exists := c.User(name); exists {
 			u.Logins[name] = login{user.PasswordHash, user.HashingAlgorithm, user.Tags}
@@ -97,7 +107,14 @@ func (c *Checker) checkUncopied(primary *uncopied, localUsers []string) []standb
 	if len(logins) == 0 {
 		logins = append(logins, check(standby.SubjectLogins, standby.CheckOK, "The primary's users keep their passwords and tags"))
 	}
-	return append([]standby.Check{primary.NonDurable.check()}, logins...)
+	checks := []standby.Check{primary.NonDurable.check()}
+	if n := primary.LostQueues; n < 0 {
+		checks = append(checks, check(standby.SubjectMessages, standby.CheckUnknown, "A queue group of the primary has not said whether it has lost messages"))
+	} else if n > 0 {
+		checks = append(checks, check(standby.SubjectMessages, standby.CheckWarning, "The primary has lost messages of %d queue(s). "+
+			"Those that the standby has kept return with the switchover, and the old primary then needs follow --overwrite", n))
+	}
+	return append(checks, logins...)
 }
 
 func (n *NonDurable) check() standby.Check {

@@ -27,6 +27,7 @@ func (r *Roles) describe(s pair.State, err error) (standby.Status, error) {
 		return standby.Status{}, err
 	}
 	status := standby.Describe(s, r.cfg.Cluster.Now())
+	status.KeepsLosses = standby.KeepsLosses(s, r.cfg.Cluster.Level())
 	if r.cfg.Leftovers != nil {
 		status.Leftovers = r.cfg.Leftovers()
 	}

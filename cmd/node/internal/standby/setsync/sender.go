@@ -95,6 +95,9 @@ func (s *sender) Send(ctx context.Context, emit func(piece []byte) error) error 
 	return nil
 }
 
+// ReadBeforeCut reports whether Send only emits what Read has gathered.
+func (s *sender) ReadBeforeCut() bool { return !s.part.cfg.AfterCut }
+
 // Close implements round.PartChanges.
 func (s *sender) Close() { s.memory.Close() }
 
