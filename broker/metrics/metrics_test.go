@@ -175,95 +175,129 @@ func series(body, prefix string) (list []string) {
 	return list
 }
 
-func TestPerObjectMetrics(t *testing.T) {
+// seriesCase has the lines with a prefix that a scrape must return.
+type seriesCase struct {
+	path, prefix string
+	want         []string
+}
+
+func expectSeries(t *testing.T, cases []seriesCase) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := newServer(t)
-		for _, c := range []struct {
-			path, prefix string
-			want         []string
-		}{
-			{"/metrics/per-object", "rabbitmq_queue_messages_ready{", []string{
-				`rabbitmq_queue_messages_ready{queue="q1",vhost="/"} 3`, `rabbitmq_queue_messages_ready{queue="q2",vhost="v"} 5`,
-			}},
-			{"/metrics/per-object", "rabbitmq_queue_info", []string{
-				`rabbitmq_queue_info{membership="leader",queue="q1",queue_type="rabbit_classic_queue",vhost="/"} 1`,
-				`rabbitmq_queue_info{membership="leader",queue="q2",queue_type="rabbit_quorum_queue",vhost="v"} 1`,
-			}},
-			{"/metrics/per-object", "rabbitmq_queues ", []string{"rabbitmq_queues 2"}},
-			{"/metrics/per-object", "warren_queue_group_keys_owned", []string{`warren_queue_group_keys_owned{queue="q1",vhost="/"} 1`}},
-			{"/metrics/per-object", "warren_queue_messages_waiting_for_key", []string{`warren_queue_messages_waiting_for_key{queue="q1",vhost="/"} 2`}},
-			{"/metrics/detailed", "rabbitmq_detailed_", nil},
-			{"/metrics/detailed", "rabbitmq_identity_info", []string{
-				`rabbitmq_identity_info{rabbitmq_cluster="c",rabbitmq_cluster_permanent_id="id",rabbitmq_endpoint="detailed",rabbitmq_node="n1"} 1`,
-			}},
-			{"/metrics/detailed?family=queue_coarse_metrics&vhost=v", "rabbitmq_detailed_queue_messages{", []string{`rabbitmq_detailed_queue_messages{queue="q2",vhost="v"} 5`}},
-			{"/metrics/detailed?family=queue_consumer_count&family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_consumers", []string{
-				`rabbitmq_detailed_queue_consumers{queue="q1",vhost="/"} 2`,
-			}},
-			{"/metrics/detailed?family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_messages_", []string{
-				`rabbitmq_detailed_queue_messages_bytes{queue="q1",vhost="/"} 40`, `rabbitmq_detailed_queue_messages_ready_bytes{queue="q1",vhost="/"} 30`,
-				`rabbitmq_detailed_queue_messages_unacked_bytes{queue="q1",vhost="/"} 10`,
-				`rabbitmq_detailed_queue_messages_ram{queue="q1",vhost="/"} 0`, `rabbitmq_detailed_queue_messages_ram_bytes{queue="q1",vhost="/"} 0`,
-				`rabbitmq_detailed_queue_messages_persistent{queue="q1",vhost="/"} 4`, `rabbitmq_detailed_queue_messages_persistent_bytes{queue="q1",vhost="/"} 40`,
-			}},
-			{"/metrics/detailed?family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_consumer_", []string{
-				`rabbitmq_detailed_queue_consumer_capacity{queue="q1",vhost="/"} 0.5`, `rabbitmq_detailed_queue_consumer_utilisation{queue="q1",vhost="/"} 0.5`,
-			}},
-			{"/metrics/detailed?family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_process_", []string{`rabbitmq_detailed_queue_process_memory_bytes{queue="q1",vhost="/"} 1024`}},
-			{"/metrics/detailed?family=queue_metrics", "rabbitmq_detailed_queue_head_", []string{`rabbitmq_detailed_queue_head_message_timestamp{queue="q1",vhost="/"} 1.7e+09`}},
-			{"/metrics/detailed?family=queue_metrics&queue=2$", "warren_", []string{`warren_queue_paused{queue="q2",vhost="v"} 0`,
-				`warren_queue_messages_deduplicated_total{queue="q2",vhost="v"} 0`, `warren_queue_deduplication_ids{queue="q2",vhost="v"} 0`,
-				`warren_queue_oldest_message_age_seconds{queue="q2",vhost="v"} 0`}},
-			{"/metrics/detailed?family=queue_delivery_metrics&queue=1", "rabbitmq_detailed_queue_messages_acked_total", []string{
-				`rabbitmq_detailed_queue_messages_acked_total{queue="q1",vhost="/"} 9`,
-			}},
-			{"/metrics/detailed?family=connection_coarse_metrics", "rabbitmq_detailed_connection_", []string{
-				`rabbitmq_detailed_connection_incoming_bytes_total{vhost="/"} 12`, `rabbitmq_detailed_connection_outgoing_bytes_total{vhost="/"} 0`,
-			}},
-			{"/metrics/detailed?family=connection_metrics&vhost=/", "rabbitmq_detailed_connection_", []string{
-				`rabbitmq_detailed_connection_incoming_packets_total{channel="c"} 3`, `rabbitmq_detailed_connection_outgoing_packets_total{channel="c"} 4`,
-				`rabbitmq_detailed_connection_channels{channel="c"} 1`,
-			}},
-			{"/metrics/detailed?family=channel_metrics", "rabbitmq_detailed_", []string{
-				`rabbitmq_detailed_channel_consumers{channel="c\" (1)"} 2`, `rabbitmq_detailed_channel_messages_unacked{channel="c\" (1)"} 5`,
-				`rabbitmq_detailed_channel_messages_unconfirmed{channel="c\" (1)"} 6`, `rabbitmq_detailed_channel_messages_uncommitted{channel="c\" (1)"} 0`,
-				`rabbitmq_detailed_channel_acks_uncommitted{channel="c\" (1)"} 0`, `rabbitmq_detailed_consumer_prefetch{channel="c\" (1)"} 7`,
-				`rabbitmq_detailed_channel_prefetch{channel="c\" (1)"} 0`,
-			}},
-			{"/metrics/detailed?family=channel_exchange_metrics", "rabbitmq_detailed_channel_messages_published", []string{
-				`rabbitmq_detailed_channel_messages_published_total{channel="c\" (1)",vhost="/"} 8`,
-			}},
-			{"/metrics/detailed?family=channel_queue_metrics", "rabbitmq_detailed_channel_messages_acked", []string{
-				`rabbitmq_detailed_channel_messages_acked_total{channel="c\" (1)",vhost="/"} 9`,
-			}},
-			{"/metrics/detailed?family=channel_queue_metrics&vhost=v", "rabbitmq_detailed_", nil},
-			{"/metrics/detailed?family=channel_queue_exchange_metrics&vhost=/", "rabbitmq_detailed_", []string{
-				`rabbitmq_detailed_queue_messages_published_total{queue="q1",queue_vhost="/"} 13`,
-			}},
-			{"/metrics/detailed?family=queue_exchange_metrics&vhost=/", "rabbitmq_detailed_", []string{
-				`rabbitmq_detailed_queue_exchange_messages_published_total{queue="q1",queue_vhost="/"} 13`,
-			}},
-			{"/metrics", "rabbitmq_auth_", []string{
-				`rabbitmq_auth_attempts_failed_total{protocol="amqp091"} 1`, `rabbitmq_auth_attempts_succeeded_total{protocol="amqp091"} 1`,
-				`rabbitmq_auth_attempts_total{protocol="amqp091"} 2`,
-			}},
-			{"/metrics/detailed?family=auth_attempt_detailed_metrics", "rabbitmq_detailed_auth_attempts_detailed_total", []string{
-				`rabbitmq_detailed_auth_attempts_detailed_total{protocol="amqp091",remote_address="10.0.0.1",username="u"} 2`,
-			}},
-			{"/metrics/detailed?family=stream_consumer_metrics", "rabbitmq_detailed_", nil}, // these queues are not streams
-			{"/metrics/detailed?family=exchange_bindings&vhost=/", `rabbitmq_cluster_exchange_bindings{exchange="x"`, []string{
-				`rabbitmq_cluster_exchange_bindings{exchange="x",type="topic",vhost="/"} 1`,
-			}},
-			{"/metrics/detailed?family=vhost_status", "rabbitmq_cluster_", []string{`rabbitmq_cluster_vhost_status{vhost="/"} 1`}},
-		} {
+		for _, c := range cases {
 			code, body := get(s, c.path, "text/plain")
 			if got := series(body, c.prefix); code != http.StatusOK || !slices.Equal(got, c.want) {
 				t.Errorf("%s: %d\n%s\nwant\n%s", c.path, code, strings.Join(got, "\n"), strings.Join(c.want, "\n"))
 			}
 		}
+	})
+}
+
+func TestPerObjectMetrics(t *testing.T) {
+	expectSeries(t, []seriesCase{
+		{"/metrics/per-object", "rabbitmq_queue_messages_ready{", []string{
+			`rabbitmq_queue_messages_ready{queue="q1",vhost="/"} 3`, `rabbitmq_queue_messages_ready{queue="q2",vhost="v"} 5`,
+		}},
+		{"/metrics/per-object", "rabbitmq_queue_info", []string{
+			`rabbitmq_queue_info{membership="leader",queue="q1",queue_type="rabbit_classic_queue",vhost="/"} 1`,
+			`rabbitmq_queue_info{membership="leader",queue="q2",queue_type="rabbit_quorum_queue",vhost="v"} 1`,
+		}},
+		{"/metrics/per-object", "rabbitmq_queues ", []string{"rabbitmq_queues 2"}},
+		{"/metrics/per-object", "warren_queue_group_keys_owned", []string{`warren_queue_group_keys_owned{queue="q1",vhost="/"} 1`}},
+		{"/metrics/per-object", "warren_queue_messages_waiting_for_key", []string{`warren_queue_messages_waiting_for_key{queue="q1",vhost="/"} 2`}},
+	})
+}
+
+func TestDetailedQueueMetrics(t *testing.T) {
+	expectSeries(t, []seriesCase{
+		{"/metrics/detailed?family=queue_coarse_metrics&vhost=v", "rabbitmq_detailed_queue_messages{", []string{`rabbitmq_detailed_queue_messages{queue="q2",vhost="v"} 5`}},
+		{"/metrics/detailed?family=queue_consumer_count&family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_consumers", []string{
+			`rabbitmq_detailed_queue_consumers{queue="q1",vhost="/"} 2`,
+		}},
+		{"/metrics/detailed?family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_messages_", []string{
+			`rabbitmq_detailed_queue_messages_bytes{queue="q1",vhost="/"} 40`, `rabbitmq_detailed_queue_messages_ready_bytes{queue="q1",vhost="/"} 30`,
+			`rabbitmq_detailed_queue_messages_unacked_bytes{queue="q1",vhost="/"} 10`,
+			`rabbitmq_detailed_queue_messages_ram{queue="q1",vhost="/"} 0`, `rabbitmq_detailed_queue_messages_ram_bytes{queue="q1",vhost="/"} 0`,
+			`rabbitmq_detailed_queue_messages_persistent{queue="q1",vhost="/"} 4`, `rabbitmq_detailed_queue_messages_persistent_bytes{queue="q1",vhost="/"} 40`,
+		}},
+		{"/metrics/detailed?family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_consumer_", []string{
+			`rabbitmq_detailed_queue_consumer_capacity{queue="q1",vhost="/"} 0.5`, `rabbitmq_detailed_queue_consumer_utilisation{queue="q1",vhost="/"} 0.5`,
+		}},
+		{"/metrics/detailed?family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_process_", []string{`rabbitmq_detailed_queue_process_memory_bytes{queue="q1",vhost="/"} 1024`}},
+		{"/metrics/detailed?family=queue_metrics", "rabbitmq_detailed_queue_head_", []string{`rabbitmq_detailed_queue_head_message_timestamp{queue="q1",vhost="/"} 1.7e+09`}},
+		{"/metrics/detailed?family=queue_metrics&queue=2$", "warren_", []string{`warren_queue_paused{queue="q2",vhost="v"} 0`,
+			`warren_queue_messages_deduplicated_total{queue="q2",vhost="v"} 0`, `warren_queue_deduplication_ids{queue="q2",vhost="v"} 0`,
+			`warren_queue_oldest_message_age_seconds{queue="q2",vhost="v"} 0`}},
+		{"/metrics/detailed?family=queue_delivery_metrics&queue=1", "rabbitmq_detailed_queue_messages_acked_total", []string{
+			`rabbitmq_detailed_queue_messages_acked_total{queue="q1",vhost="/"} 9`,
+		}},
+	})
+}
+
+func TestDetailedConnectionAndChannelMetrics(t *testing.T) {
+	expectSeries(t, []seriesCase{
+		{"/metrics/detailed?family=connection_coarse_metrics", "rabbitmq_detailed_connection_", []string{
+			`rabbitmq_detailed_connection_incoming_bytes_total{vhost="/"} 12`, `rabbitmq_detailed_connection_outgoing_bytes_total{vhost="/"} 0`,
+		}},
+		{"/metrics/detailed?family=connection_metrics&vhost=/", "rabbitmq_detailed_connection_", []string{
+			`rabbitmq_detailed_connection_incoming_packets_total{channel="c"} 3`, `rabbitmq_detailed_connection_outgoing_packets_total{channel="c"} 4`,
+			`rabbitmq_detailed_connection_channels{channel="c"} 1`,
+		}},
+		{"/metrics/detailed?family=channel_metrics", "rabbitmq_detailed_", []string{
+			`rabbitmq_detailed_channel_consumers{channel="c\" (1)"} 2`, `rabbitmq_detailed_channel_messages_unacked{channel="c\" (1)"} 5`,
+			`rabbitmq_detailed_channel_messages_unconfirmed{channel="c\" (1)"} 6`, `rabbitmq_detailed_channel_messages_uncommitted{channel="c\" (1)"} 0`,
+			`rabbitmq_detailed_channel_acks_uncommitted{channel="c\" (1)"} 0`, `rabbitmq_detailed_consumer_prefetch{channel="c\" (1)"} 7`,
+			`rabbitmq_detailed_channel_prefetch{channel="c\" (1)"} 0`,
+		}},
+		{"/metrics/detailed?family=channel_exchange_metrics", "rabbitmq_detailed_channel_messages_published", []string{
+			`rabbitmq_detailed_channel_messages_published_total{channel="c\" (1)",vhost="/"} 8`,
+		}},
+		{"/metrics/detailed?family=channel_queue_metrics", "rabbitmq_detailed_channel_messages_acked", []string{
+			`rabbitmq_detailed_channel_messages_acked_total{channel="c\" (1)",vhost="/"} 9`,
+		}},
+		{"/metrics/detailed?family=channel_queue_metrics&vhost=v", "rabbitmq_detailed_", nil},
+		{"/metrics/detailed?family=channel_queue_exchange_metrics&vhost=/", "rabbitmq_detailed_", []string{
+			`rabbitmq_detailed_queue_messages_published_total{queue="q1",queue_vhost="/"} 13`,
+		}},
+		{"/metrics/detailed?family=queue_exchange_metrics&vhost=/", "rabbitmq_detailed_", []string{
+			`rabbitmq_detailed_queue_exchange_messages_published_total{queue="q1",queue_vhost="/"} 13`,
+		}},
+	})
+}
+
+func TestDetailedNodeAndClusterMetrics(t *testing.T) {
+	expectSeries(t, []seriesCase{
+		{"/metrics/detailed", "rabbitmq_detailed_", nil},
+		{"/metrics/detailed", "rabbitmq_identity_info", []string{
+			`rabbitmq_identity_info{rabbitmq_cluster="c",rabbitmq_cluster_permanent_id="id",rabbitmq_endpoint="detailed",rabbitmq_node="n1"} 1`,
+		}},
+		{"/metrics", "rabbitmq_auth_", []string{
+			`rabbitmq_auth_attempts_failed_total{protocol="amqp091"} 1`, `rabbitmq_auth_attempts_succeeded_total{protocol="amqp091"} 1`,
+			`rabbitmq_auth_attempts_total{protocol="amqp091"} 2`,
+		}},
+		{"/metrics/detailed?family=auth_attempt_detailed_metrics", "rabbitmq_detailed_auth_attempts_detailed_total", []string{
+			`rabbitmq_detailed_auth_attempts_detailed_total{protocol="amqp091",remote_address="10.0.0.1",username="u"} 2`,
+		}},
+		{"/metrics/detailed?family=stream_consumer_metrics", "rabbitmq_detailed_", nil}, // these queues are not streams
+		{"/metrics/detailed?family=exchange_bindings&vhost=/", `rabbitmq_cluster_exchange_bindings{exchange="x"`, []string{
+			`rabbitmq_cluster_exchange_bindings{exchange="x",type="topic",vhost="/"} 1`,
+		}},
+		{"/metrics/detailed?family=vhost_status", "rabbitmq_cluster_", []string{`rabbitmq_cluster_vhost_status{vhost="/"} 1`}},
+	})
+}
+
+func TestOldestMessageAgeMetric(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newServer(t)
 		if _, body := get(s, "/metrics/per-object", ""); !strings.Contains(body, `warren_queue_oldest_message_age_seconds{queue="q1",vhost="/"} 3600`) {
 			t.Errorf("a message is an hour old: %s", body)
 		}
+	})
+}
+
+func TestInvalidQueueFilterIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newServer(t)
 		for path, want := range map[string]string{
 			"/metrics/detailed?family=queue_metrics&queue=(":         "invalid 'queue' regex",
 			"/metrics/detailed?family=queue_metrics&queue=a&queue=b": "only one 'queue' query parameter is allowed",
