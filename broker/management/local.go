@@ -79,7 +79,7 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 	case nodequery.ClusterView:
 		list = api.Objects(s.cfg.Logger, []LocalView{local.Sight()})
 	case nodequery.Workers:
-		list = api.Objects(s.cfg.Logger, s.links.LocalReports())
+		list = api.Objects(s.cfg.Logger, s.links.LocalReports(req))
 	case nodequery.Log:
 		list = api.Objects(s.cfg.Logger, []logJSON{s.nodeAPI.localLog(req.After, req.Lines)})
 	case nodequery.Stuck:

@@ -89,7 +89,19 @@ func (s *Supervisor) Reports() []Report {
 	return reports
 }
 
-// Statuses returns the status of every defined worker selected by match, sorted by key. The collect callback must return the Reports of all
+// ReportsOf returns the state of those of the given workers that are on this node.
+func (s *Supervisor) ReportsOf(keys []Key) (reports []Report) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, key := range keys {
+		if slot := s.slots[key]; slot != nil {
+			reports = append(reports, slot.report())
+		}
+	}
+	return reports
+}
+
+// Statuses returns the status of every defined worker selected by match, sorted by key. The collect callback must return their reports from all
 // reachable nodes. It is not called if no worker matches.
 func (s *Supervisor) Statuses(match func(Key) bool, collect func() []Report) []Status {
 	workers, wanted := s.catalog.current()

@@ -72,7 +72,7 @@ type Request struct {
 
 	VHosts         []string
 	Limit          int
-	Owners         []string // connection IDs
+	Owners         []string // connection IDs; for Workers, the keys of the workers, or none for all
 	After          uint64
 	Lines          int
 	Command, Value string            // an admin command and its argument; for Stuck, Value selects the clients of one vhost; see also package clientlist

@@ -1,12 +1,11 @@
 package links
 
 import (
-	"context"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/worker"
 )
 
@@ -58,23 +57,27 @@ func showFederationLink(s *worker.Status) federationLinkJSON {
 	return j
 }
 
-func (s *API) federationLinks(ctx context.Context, p api.Params) []federationLinkJSON {
-	list := []federationLinkJSON{}
-	for _, status := range s.Statuses(ctx, worker.Federation, s.Defs.Visible(ctx, p)) {
-		list = append(list, showFederationLink(&status))
-	}
-	return list
+func (s *API) listFederationLinks(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	return api.Rows[worker.Key, federationLinkJSON]{
+		List: s.keys(worker.Federation, s.Defs.Visible(r.Context(), p)), Describe: describing(s, showFederationLink),
+		Names: func(worker.Key) []string { return []string{""} }, // a link has no name in this format
+	}.Reply(w, r)
 }
 
 func (s *API) listDownFederationLinks(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	return api.ReplyList(w, r, slices.DeleteFunc(s.federationLinks(r.Context(), p), func(l federationLinkJSON) bool {
-		return l.Status == string(worker.Running) || l.Status == string(worker.Starting)
-	}))
+	match := selecting(worker.Federation, s.Defs.Visible(r.Context(), p))
+	var down []federationLinkJSON
+	for _, status := range s.statuses(match, s.reports(r.Context(), nodequery.Request{Command: onlyDown})) {
+		if isDown(status.State) {
+			down = append(down, showFederationLink(&status))
+		}
+	}
+	return api.ReplyList(w, r, down)
 }
 
 // restartFederationLink restarts a link wherever it runs. It ignores the node in the path, because the link may have moved.
 func (s *API) restartFederationLink(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	for _, status := range s.Statuses(r.Context(), worker.Federation, []string{p["vhost"]}) {
+	for _, status := range s.statuses(selecting(worker.Federation, []string{p["vhost"]}), noReports) {
 		if status.Info["id"] == p["id"] {
 			return s.restartWorker(w, r, status.Key)
 		}

@@ -31,7 +31,7 @@ func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/shovels /api/shovels/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
-			Cost: api.Total, Handler: api.ListOf(s.shovels), Query: api.Listing, Response: []map[string]any{},
+			Cost: api.Total, Handler: s.listShovels, Query: api.Listing, Response: []map[string]any{},
 		},
 		// The next four routes reveal passwords or change the cluster. Unlike RabbitMQ, Warren requires more than the monitoring tag.
 		{
@@ -42,15 +42,15 @@ func (s *API) Routes() []api.Route {
 		{Match: "DELETE /api/shovels/vhost/{vhost}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartShovel},
 		{
 			Match: "DELETE /api/federation-links/vhost/{vhost}/{id}/{node}/restart", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Handler: s.restartFederationLink,
+			Cost: api.Total, Handler: s.restartFederationLink,
 		},
 		{
 			Match: "GET /api/warren/links /api/warren/links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
-			Cost: api.Total, Handler: api.ListOf(s.links), Query: api.Listing, Response: []linkJSON{},
+			Cost: api.Total, Handler: s.listLinks, Query: api.Listing, Response: []linkJSON{},
 		},
 		{
 			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
-			Cost: api.Total, Handler: api.ListOf(s.federationLinks), Query: api.Listing, Response: []federationLinkJSON{},
+			Cost: api.Total, Handler: s.listFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{
 			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
@@ -98,41 +98,64 @@ var pausedBy = map[topology.Pause]string{
 	topology.PausedByOperator: "operator", topology.PausedByImport: "import", topology.PausedByUpgrade: "upgrade",
 }
 
-// links lists the shovels and federation links. It also lists each federation upstream that no link uses.
-func (s *API) links(ctx context.Context, p api.Params) []linkJSON {
-	vhosts := s.Defs.Visible(ctx, p)
-	list := []linkJSON{}
-	type upstream struct{ vhost, name string }
-	linked := make(map[upstream]bool)
-	for _, x := range s.Statuses(ctx, "", vhosts) {
+// unusedUpstream is the kind of a row that stands for a federation upstream without links.
+const unusedUpstream worker.Kind = "upstream"
+
+// listLinks lists the shovels and federation links. It also lists each federation upstream that no link uses.
+func (s *API) listLinks(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	vhosts := s.Defs.Visible(r.Context(), p)
+	var keys []worker.Key
+	linked := make(map[worker.Key]bool)
+	for _, x := range s.statuses(selecting("", vhosts), noReports) {
+		keys = append(keys, x.Key)
 		if x.Key.Kind == worker.Federation {
-			linked[upstream{x.Key.VHost, x.Parameter}] = true
+			linked[worker.Key{Kind: unusedUpstream, VHost: x.Key.VHost, Name: x.Parameter}] = true
 		}
-		list = append(list, linkJSON{
-			Kind: x.Key.Kind, VHost: x.Key.VHost, Name: x.Key.Name, Parameter: x.Parameter,
-			State: x.State, Reason: x.Reason, PausedBy: pausedBy[x.Pause], Node: x.Node, Since: x.Since.UnixMilli(),
-			Forwarded: x.Forwarded, Pending: x.Pending, Blocked: x.Blocked, Info: x.Info, Details: x.Details,
-		})
 	}
 	s.Defs.View(func(t *topology.Topology) {
-		var parameters []topology.Parameter
 		for _, vhost := range vhosts {
-			parameters = append(parameters, t.ParametersIn(vhost)...)
-		}
-		for _, x := range parameters {
-			if x.Component != topology.UpstreamComponent || linked[upstream{x.VHost, x.Name}] {
-				continue
+			for _, x := range t.ParametersIn(vhost) {
+				if key := (worker.Key{Kind: unusedUpstream, VHost: x.VHost, Name: x.Name}); x.Component == topology.UpstreamComponent && !linked[key] {
+					keys = append(keys, key)
+				}
 			}
-			link, _ := t.Link(x.VHost, x.Component, x.Name)
-			row := linkJSON{Kind: "upstream", VHost: x.VHost, Name: x.Name, Parameter: x.Name, PausedBy: pausedBy[link.Pause],
-				State: "unused", Reason: "no policy federates an exchange or queue from this upstream"}
-			if link.Pause != topology.NotPaused {
-				row.State, row.Reason = worker.Paused, worker.PauseReason(worker.Federation, link.Pause)
-			}
-			list = append(list, row)
 		}
 	})
-	return list
+	return api.Rows[worker.Key, linkJSON]{List: keys, Names: nameOf, Describe: s.describeLinks}.Reply(w, r)
+}
+
+func (s *API) describeLinks(ctx context.Context, keys []worker.Key) ([]*linkJSON, error) {
+	items, err := describing(s, showLink)(ctx, keys)
+	s.Defs.View(func(t *topology.Topology) {
+		for i, key := range keys {
+			if key.Kind == unusedUpstream {
+				items[i] = showUnusedUpstream(t, key)
+			}
+		}
+	})
+	return items, err
+}
+
+func showLink(x *worker.Status) linkJSON {
+	return linkJSON{
+		Kind: x.Key.Kind, VHost: x.Key.VHost, Name: x.Key.Name, Parameter: x.Parameter,
+		State: x.State, Reason: x.Reason, PausedBy: pausedBy[x.Pause], Node: x.Node, Since: x.Since.UnixMilli(),
+		Forwarded: x.Forwarded, Pending: x.Pending, Blocked: x.Blocked, Info: x.Info, Details: x.Details,
+	}
+}
+
+// showUnusedUpstream returns nil if the upstream no longer exists.
+func showUnusedUpstream(t *topology.Topology, key worker.Key) *linkJSON {
+	if _, exists := t.Parameter(key.VHost, topology.UpstreamComponent, key.Name); !exists {
+		return nil
+	}
+	link, _ := t.Link(key.VHost, topology.UpstreamComponent, key.Name)
+	j := &linkJSON{Kind: key.Kind, VHost: key.VHost, Name: key.Name, Parameter: key.Name, PausedBy: pausedBy[link.Pause],
+		State: "unused", Reason: "no policy federates an exchange or queue from this upstream"}
+	if link.Pause != topology.NotPaused {
+		j.State, j.Reason = worker.Paused, worker.PauseReason(worker.Federation, link.Pause)
+	}
+	return j
 }
 
 // pauseLink pauses or resumes a shovel, or all links of a federation upstream.
@@ -175,31 +198,6 @@ func (s *API) supervisor() *worker.Supervisor {
 		return nil
 	}
 	return s.Workers()
-}
-
-// LocalReports returns the state of the shovels and federation links on this node.
-func (s *API) LocalReports() []worker.Report {
-	if supervisor := s.supervisor(); supervisor != nil {
-		return supervisor.Reports()
-	}
-	return nil
-}
-
-// Statuses returns the statuses of the shovels and federation links in vhosts, across all nodes. An empty kind selects both.
-func (s *API) Statuses(ctx context.Context, kind worker.Kind, vhosts []string) []worker.Status {
-	supervisor := s.supervisor()
-	if supervisor == nil {
-		return nil
-	}
-	visible := make(map[string]bool, len(vhosts))
-	for _, name := range vhosts {
-		visible[name] = true
-	}
-	return supervisor.Statuses(
-		func(key worker.Key) bool { return visible[key.VHost] && (kind == "" || key.Kind == kind) },
-		func() []worker.Report {
-			return nodequery.Collect[worker.Report](ctx, s.Peers, nodequery.Request{Kind: nodequery.Workers})
-		})
 }
 
 // restartWorker restarts a shovel or federation link on whichever node runs it, and responds to the request.

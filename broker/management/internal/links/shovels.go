@@ -2,7 +2,6 @@ package links
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -21,12 +20,9 @@ func ofShovel(h api.Handler) api.Handler {
 	}
 }
 
-func (s *API) shovels(ctx context.Context, p api.Params) []map[string]any {
-	list := []map[string]any{}
-	for _, status := range s.Statuses(ctx, worker.Shovel, s.Defs.Visible(ctx, p)) {
-		list = append(list, showShovel(&status))
-	}
-	return list
+func (s *API) listShovels(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	keys := s.keys(worker.Shovel, s.Defs.Visible(r.Context(), p))
+	return api.Rows[worker.Key, map[string]any]{List: keys, Names: nameOf, Describe: describing(s, showShovel)}.Reply(w, r)
 }
 
 // showShovel returns a status in RabbitMQ's format. Unlike RabbitMQ, it always includes the source and destination.
