@@ -182,9 +182,10 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error
 
 // reply responds with a list of bindings.
 func reply(w http.ResponseWriter, r *http.Request, list []*topology.Binding) error {
-	names := func(b *topology.Binding) []string { return []string{b.Source, b.Destination, b.RoutingKey} }
-	return api.Rows[*topology.Binding, bindingJSON]{List: list, Names: names, Describe: api.Each(Show)}.Reply(w, r)
+	return api.Rows[*topology.Binding, bindingJSON]{List: list, Names: namesOf, Describe: api.Each(Show)}.Reply(w, r)
 }
+
+func namesOf(b *topology.Binding) []string { return []string{b.Source, b.Destination, b.RoutingKey} }
 
 // ofExchange lists the bindings whose source (if from is true) or destination (if false) is the exchange in the URL path.
 func (s *API) ofExchange(from bool) api.Handler {
@@ -254,15 +255,46 @@ func implicitBindings(t *topology.Topology, vhost string) (list []*topology.Bind
 	return list
 }
 
-// bindings lists the bindings of the visible virtual hosts. Within each virtual host, the implicit bindings come first.
-func (s *API) bindings(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	var list []*topology.Binding
-	for _, vhost := range s.Defs.Visible(r.Context(), p) {
-		s.Defs.View(func(t *topology.Topology) {
-			list = append(append(list, implicitBindings(t, vhost)...), t.Bindings(vhost)...)
-		})
+// row is a stored binding, or the queue of an implicit one, which is built only when it is needed.
+type row struct {
+	stored *topology.Binding
+	queue  *topology.Queue
+}
+
+func (x row) binding() *topology.Binding {
+	if x.stored != nil {
+		return x.stored
 	}
-	return reply(w, r, list)
+	return implicit(x.queue.VHost, x.queue.Name)
+}
+
+// rowsOf lists the bindings of a virtual host, with the implicit ones first; see implicitBindings.
+func rowsOf(t *topology.Topology, vhost string) []row {
+	queues, stored := t.Queues(vhost), t.Bindings(vhost)
+	rows := make([]row, 0, len(queues)+len(stored))
+	for _, q := range queues {
+		if !topology.IsReplyQueue(q.Name) {
+			rows = append(rows, row{queue: q})
+		}
+	}
+	for _, b := range stored {
+		rows = append(rows, row{stored: b})
+	}
+	return rows
+}
+
+// bindings lists the bindings of the visible virtual hosts.
+func (s *API) bindings(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	vhosts := s.Defs.Visible(r.Context(), p)
+	lists := make([][]row, len(vhosts))
+	for i, vhost := range vhosts {
+		s.Defs.View(func(t *topology.Topology) { lists[i] = rowsOf(t, vhost) })
+	}
+	return api.Rows[row, bindingJSON]{
+		List:     slices.Concat(lists...),
+		Names:    func(x row) []string { return namesOf(x.binding()) },
+		Describe: api.Each(func(x row) bindingJSON { return Show(x.binding()) }),
+	}.Reply(w, r)
 }
 
 func (s *API) queueBindings(w http.ResponseWriter, r *http.Request, p api.Params) error {

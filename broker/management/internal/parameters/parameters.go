@@ -81,18 +81,15 @@ func ParametersOf(t *topology.Topology, vhost string) (list []ParameterJSON) {
 }
 
 func (s *Runtime) parameters(ctx context.Context, p api.Params) []ParameterJSON {
-	list := []ParameterJSON{}
+	component, one := p["component"]
 	vhosts := s.Defs.Visible(ctx, p)
+	lists := make([][]ParameterJSON, len(vhosts))
 	s.Defs.View(func(t *topology.Topology) {
-		for _, vhost := range vhosts {
-			for _, x := range ParametersOf(t, vhost) {
-				if component, one := p["component"]; !one || component == x.Component {
-					list = append(list, x)
-				}
-			}
+		for i, vhost := range vhosts {
+			lists[i] = slices.DeleteFunc(ParametersOf(t, vhost), func(x ParameterJSON) bool { return one && x.Component != component })
 		}
 	})
-	return list
+	return slices.Concat(lists...)
 }
 
 // Find returns the runtime parameter identified by the request path.
