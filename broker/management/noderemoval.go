@@ -112,8 +112,8 @@ func (s *nodeRemovalAPI) routes() []api.Route {
 	}
 	const path = " /api/warren/nodes/{node}/removal"
 	return []api.Route{
-		{Match: "GET" + path, Tag: api.Administrator, Handler: s.get, Response: nodeRemovalJSON{}},
-		{Match: "PUT" + path, Tag: api.Administrator, Handler: s.start, Query: "delete_non_durable", Response: nodeRemovalJSON{}},
+		{Match: "GET" + path, Tag: api.Administrator, Cost: api.Total, Unreserved: true, Handler: s.get, Response: nodeRemovalJSON{}},
+		{Match: "PUT" + path, Tag: api.Administrator, Cost: api.Total, Handler: s.start, Query: "delete_non_durable", Response: nodeRemovalJSON{}},
 		{Match: "DELETE" + path, Tag: api.Administrator, Handler: s.cancel},
 	}
 }
@@ -257,21 +257,26 @@ func (s *nodeRemovalAPI) countNonDurable(ctx context.Context, serverID string, j
 			}
 		}
 	})
-	if len(names) == 0 {
-		return
-	}
-	for _, q := range s.queues.describeQueues(ctx, names, listOptions{lengths: true}) {
-		j.Queues++
-		switch {
-		case q.lengthsJSON == nil:
-			j.Messages = nil
-		case j.Messages != nil && q.lengthsJSON.Messages > 0:
-			*j.Messages += q.lengthsJSON.Messages
-			j.Largest = append(j.Largest, nonDurableQueueJSON{q.VHost, q.Name, q.lengthsJSON.Messages})
+	for batch := range slices.Chunk(names, api.BatchSize(nil)) {
+		for _, q := range s.queues.describeQueues(ctx, batch, listOptions{lengths: true}) {
+			if q != nil { // nil if the queue was deleted meanwhile
+				j.add(q)
+			}
 		}
 	}
 	slices.SortStableFunc(j.Largest, func(a, b nonDurableQueueJSON) int { return cmp.Compare(b.Messages, a.Messages) })
 	j.Largest = j.Largest[:min(len(j.Largest), maxListedQueues)]
+}
+
+func (j *nonDurableJSON) add(q *queueJSON) {
+	j.Queues++
+	switch {
+	case q.lengthsJSON == nil:
+		j.Messages = nil
+	case j.Messages != nil && q.lengthsJSON.Messages > 0:
+		*j.Messages += q.lengthsJSON.Messages
+		j.Largest = append(j.Largest, nonDurableQueueJSON{q.VHost, q.Name, q.lengthsJSON.Messages})
+	}
 }
 
 // loss describes the messages that deleting the queues may lose, or returns "".
