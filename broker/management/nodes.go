@@ -46,7 +46,7 @@ func (s *nodeAPI) routes() []api.Route {
 		{Match: "GET /api/warren/nodes/{node}/log", Tag: api.Administrator, Handler: s.nodeLog, Query: "after lines", Response: logJSON{}},
 		{Match: "PUT /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, Handler: s.maintainNode(true)},
 		{Match: "DELETE /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, Handler: s.maintainNode(false)},
-		{Match: "DELETE /api/warren/nodes/{node}", Tag: api.Administrator, Handler: s.forgetNode, Query: "force wait"},
+		{Match: "DELETE /api/warren/nodes/{node}", Tag: api.Administrator, Cost: api.Total, Handler: s.forgetNode, Query: "force wait"},
 		{Match: "DELETE /api/reset /api/reset/{node}", Tag: api.Administrator, Handler: s.resetStatistics},
 		{Match: "GET /api/warren/status", Tag: api.Administrator, Handler: s.status, Response: map[string]any{}},
 		{

@@ -33,12 +33,12 @@ func (s *replicaAPI) routes() []api.Route {
 		{
 			Match: "POST /api/queues/quorum/{vhost}/{queue}/replicas/add",
 			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed,
-			Handler: s.changeReplicas("add", Replicas.AddReplica), Selects: true, Body: "node:string!",
+			Cost: api.Total, Handler: s.changeReplicas("add", Replicas.AddReplica), Selects: true, Body: "node:string!",
 		},
 		{
 			Match: "DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete",
 			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed,
-			Handler: s.changeReplicas("delete", Replicas.RemoveReplica), Selects: true, Body: "node:string!", Async: true,
+			Cost: api.Total, Handler: s.changeReplicas("delete", Replicas.RemoveReplica), Selects: true, Body: "node:string!", Async: true,
 		},
 		{
 			Match: "PUT /api/queues/quorum/{vhost}/{queue}/leader", Tag: api.Administrator, VHost: api.VHostAccess,

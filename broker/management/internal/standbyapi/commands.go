@@ -30,17 +30,17 @@ func (s *Commands) Routes() []api.Route {
 	return []api.Route{
 		{Match: "GET /api/standby", Tag: api.Monitoring, Handler: s.status, Response: status},
 		{
-			Match: "PUT /api/standby", Tag: admin, Handler: s.follow, Response: status,
+			Match: "PUT /api/standby", Tag: admin, Cost: api.Total, Handler: s.follow, Response: status,
 			Body: "urls:array! user:string! password:string! ca_cert:string own_urls:array own_ca_cert:string " +
 				"allow_plaintext:boolean overwrite:boolean max_lag_seconds:number",
 		},
 		{Match: "DELETE /api/standby", Tag: admin, Handler: s.forget, Response: status},
 		{
-			Match: "POST /api/standby/switchover", Tag: admin, Handler: s.switchover, Response: status,
+			Match: "POST /api/standby/switchover", Tag: admin, Cost: api.Total, Handler: s.switchover, Response: status,
 			Body: "timeout_seconds:number dry_run:boolean force:boolean",
 		},
 		{Match: "DELETE /api/standby/switchover", Tag: admin, Handler: s.abort, Response: status},
-		{Match: "POST /api/standby/promote", Tag: admin, Handler: s.promote, Response: status, Body: "force:boolean"},
+		{Match: "POST /api/standby/promote", Tag: admin, Cost: api.Total, Handler: s.promote, Response: status, Body: "force:boolean"},
 	}
 }
 

@@ -22,8 +22,12 @@ func LinkRoutes(link standby.Link) (routes []api.Route) {
 		return nil
 	}
 	for _, name := range []string{standby.CallPair, standby.CallExchange, standby.CallRound, standby.CallPositions} {
+		cost := api.Total // pairing makes the nodes check all shovels and federation links
+		if name == standby.CallExchange {
+			cost = api.Constant
+		}
 		routes = append(routes, api.Route{
-			Match: "POST " + standby.LinkPath + name, Tag: api.Standby, Media: standby.MediaType, Response: "",
+			Match: "POST " + standby.LinkPath + name, Tag: api.Standby, Cost: cost, Media: standby.MediaType, Response: "",
 			Handler: func(w http.ResponseWriter, r *http.Request, _ api.Params) error { return serve(link, name, w, r) },
 		})
 	}
