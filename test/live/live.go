@@ -27,6 +27,15 @@ type Node struct {
 	Dir  string // data directory, short enough for a socket path
 	AMQP string // AMQP listener address
 	HTTP string // management API address
+
+	stop    context.CancelFunc
+	stopped chan struct{}
+}
+
+// Stop stops the node before its test ends, and waits until it has stopped.
+func (n Node) Stop() {
+	n.stop()
+	<-n.stopped
 }
 
 // Start starts a cluster with the settings in cfg and returns when all nodes are ready. If cfg.DataDir is set, the only node uses that
@@ -70,7 +79,8 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				t.Fatal(err)
 			}
 		}
-		n := Node{name, dir, free[len(names)+i], free[3*len(names)+i]}
+		ctx, stop := context.WithCancel(ctx)
+		n := Node{name, dir, free[len(names)+i], free[3*len(names)+i], stop, make(chan struct{})}
 		cfg := cfg
 		cfg.Name, cfg.DataDir, cfg.Expect = name, dir, len(names)
 		cfg.Listen, cfg.Management.Listen, cfg.Gossip, cfg.Peer = n.AMQP, n.HTTP, gossip[i], free[2*len(names)+i]
@@ -93,7 +103,10 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 			first.Do(func() { ready <- n })
 		}
 		nodes = append(nodes, n)
-		go func() { ended <- node.Run(ctx, cfg) }()
+		go func() {
+			defer close(n.stopped)
+			ended <- node.Run(ctx, cfg)
+		}()
 	}
 	var started []*node.Node
 	for range names {
