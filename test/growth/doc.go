@@ -6,7 +6,12 @@
 //
 // An operation belongs to one of three classes. A route declares its class in api.Route.Cost, and the test reads it from the OpenAPI
 // document, so a new route is checked without a change here. It needs an entry in routes_test.go only if it has a body or special names.
+// A new protocol fails the test until protocols_test.go has its operations.
 //
 //   - constant and result: the operation works on objects that are the same at both sizes, so it may not allocate more at the larger one.
 //   - total: the cost may grow in proportion to the site. One page of a list must cost much less per object than describing it.
+//
+// Routes that need more than one node run in two stages. visitStandby gives the restarted site a standby, and changes their roles.
+// visitCluster builds the site's definitions on four nodes, moves replicas, and removes two of the nodes. These routes are measured
+// until the work that they start has finished.
 package growth

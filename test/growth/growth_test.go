@@ -9,17 +9,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/internal/testtier"
 )
 
-// The number of objects of each kind in the small site, and the factor of the large one.
+// The number of objects of each kind in the small site, and the factor of the large one. The process holds both ends of three
+// connections for each unit of the size, so the long test needs about 16,000 file descriptors.
 var (
-	smallSize = testtier.Size(50, 500)
+	smallSize = testtier.Size(50, 250)
 	added     = uint64((factor - 1) * smallSize)
 )
 
 const factor = 10
+
+const smallRepetitions = 4
 
 type class string
 
@@ -63,6 +67,9 @@ func allocated(run func()) uint64 {
 func (o *operation) measure(repetitions int, enough uint64) uint64 {
 	least := uint64(math.MaxUint64)
 	for i := 0; i < repetitions && least > enough; i++ {
+		if i >= smallRepetitions {
+			time.Sleep(100 * time.Millisecond) // a burst of background work must not cover all repetitions
+		}
 		if o.prepare != nil {
 			o.prepare()
 		}
@@ -77,7 +84,7 @@ func TestCostsGrowAsDeclared(t *testing.T) {
 	visit(t, smallSize, func(_ *testing.T, o *operation, repeatable bool) {
 		repetitions := 1
 		if repeatable {
-			repetitions = 4
+			repetitions = smallRepetitions
 		}
 		small[o.name] = o.measure(repetitions, 0)
 	})
@@ -109,16 +116,52 @@ func TestCostsGrowAsDeclared(t *testing.T) {
 // visit builds a site, and passes each operation to check, in the same order at every size.
 func visit(t *testing.T, size int, check func(t *testing.T, o *operation, repeatable bool)) {
 	dir := dataDirectory(t)
+	staged := make(stagedRoutes)
 	t.Run("running", func(t *testing.T) {
-		s := start(t, dir)
+		s := start(t, dir, withXMPP)
+		s.xmpp.accept()
 		check(t, &operation{name: "import the site", class: total, run: func() { s.define(size) }}, false)
 		check(t, &operation{name: "connect the site's clients", class: total, run: func() { s.connect(size) }}, false)
+		check(t, &operation{name: "start the site's links", class: total, run: func() { s.addLinks(size) }}, false)
+		check(t, &operation{name: "XMPP: subscribe the site's users", class: total, run: func() { s.xmpp.addSubscribers(size) }}, false)
+		check(t, &operation{name: "XMPP: reconnect", class: total, run: func() { s.xmpp.reconnect(size) }}, false)
 		s.addProbes()
-		for _, o := range slices.Concat(s.protocolOperations(), s.scrapes(), s.routeOperations()) {
+		for _, o := range slices.Concat(s.protocolOperations(), s.scrapes(), s.routeOperations(staged)) {
 			check(t, &o, true)
 		}
 	})
 	t.Run("restart", func(t *testing.T) {
-		check(t, &operation{name: "restart", class: total, run: func() { start(t, dir) }}, false)
+		var s *site
+		check(t, &operation{name: "restart", class: total, run: func() { s = start(t, dir) }}, false)
+		visitStandby(&stage{s, staged, check})
 	})
+	t.Run("cluster", func(t *testing.T) { visitCluster(&stage{newSite(t), staged, check}, size) })
+	if len(staged) > 0 && !t.Failed() {
+		t.Errorf("no stage has measured these routes: %v", slices.Sorted(maps.Keys(staged)))
+	}
+}
+
+// stagedRoutes has the classes of the routes that need more than one node, and have not been measured yet.
+type stagedRoutes map[string]class
+
+// stage measures routes that must be called in a certain order, because they change the cluster.
+type stage struct {
+	*site
+	routes stagedRoutes
+	check  func(t *testing.T, o *operation, repeatable bool)
+}
+
+// measure checks a route against its declared class. It calls run once, which should wait for the work that the route starts.
+func (s *stage) measure(route string, run func()) { s.checkRoute(route, run, false) }
+
+// repeat is like measure, for a route that can be called repeatedly.
+func (s *stage) repeat(route string, run func()) { s.checkRoute(route, run, true) }
+
+func (s *stage) checkRoute(route string, run func(), repeatable bool) {
+	c, known := s.routes[route]
+	if !known {
+		s.Fatalf("%s is not a route with a staged recipe", route)
+	}
+	delete(s.routes, route)
+	s.check(s.T, &operation{name: route, class: c, run: run}, repeatable)
 }

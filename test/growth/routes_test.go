@@ -18,6 +18,9 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/test/mqttclient"
 	"github.com/warrenmq/warren/test/rawstream"
 )
@@ -32,7 +35,11 @@ type recipe struct {
 	query   string
 	body    string
 	prepare func(*site)
-	// refused is the status of a route that cannot succeed on this site. Only the way to its refusal is measured.
+	// send replaces site.send for a route that takes more than a JSON request. It checks the response itself.
+	send func(s *site, request string)
+	// staged marks a route that a stage measures, because it needs a second node or cluster.
+	staged bool
+	// refused is the status of a route that never succeeds.
 	refused int
 	// disruptive routes come last, because they close the background's connections.
 	disruptive bool
@@ -49,24 +56,21 @@ const (
 var later = fmt.Sprintf(`{"deliver_at":%d}`, time.Now().Add(24*time.Hour).UnixMilli())
 
 var recipes = []recipe{
-	// These need a second node or cluster, another protocol, a corrupt file, or an upstream broker.
-	{match: `^(PUT|DELETE) .*/removal$|^DELETE /api/warren/nodes/\{node\}$`, names: "node=absent", refused: 404},
-	{match: `^POST /api/warren/recovery/`, refused: 503},
-	{match: `/replicas/delete$`, body: `{"node":"n1"}`, refused: 503},
-	{match: `/shrink$`, refused: 503},
-	{match: `^PUT /api/standby$|/promote$`, body: `{}`, refused: 400},
-	{match: `/switchover$`, body: `{}`, refused: 409},
-	{match: `^POST /api/standby/link/`, refused: 401},
-	{match: `^GET .*/amqp$`, refused: 400},
-	{match: `^POST .*/actions$`, body: `{"action":"sync"}`, refused: 400},
-	{match: `^DELETE /api/federation-links/`, names: "id=absent", refused: 404},
-	{match: `^POST /api/warren/restore/messages`, refused: 400},
+	// visitCluster and visitStandby call these.
+	{match: `/removal$|^DELETE /api/warren/nodes/\{node\}$|^POST /api/warren/recovery/|/replicas/(add|delete)$|/shrink$`, staged: true},
+	{match: `^PUT /api/standby$|/api/standby/`, staged: true},
+
+	// This route always fails, because its actions applied only to RabbitMQ's classic mirrored queues.
+	{match: `^POST /api/queues/.*/actions$`, body: `{"action":"sync"}`, refused: 400},
+	{match: `^GET .*/amqp$`, send: (*site).useTunnel},
+	{match: `^DELETE /api/federation-links/`, prepare: (*site).awaitFederationLink},
+	{match: `^POST /api/warren/restore/messages`, prepare: (*site).beginRestore, send: (*site).restoreMessages},
 
 	{match: `/maintenance$|/suspension$`, disruptive: true},
 	{match: `/limits/memory$`, body: `{"value":"0.6"}`},
 	{match: `/limits/disk$`, body: `{"value":"1MB"}`},
 	{match: `/log/level$`, body: `{"value":"info"}`},
-	{match: `/leader$|/replicas/add$`, body: `{"node":"n1"}`},
+	{match: `/leader$`, body: `{"node":"n1"}`},
 	{match: `/on/\{node\}/grow$`, body: `{` + allQueues + `,"strategy":"all"}`},
 	{match: `/replicas/grow$`, body: `{` + allQueues + `,"strategy":"all","count":1}`},
 	{match: `^POST /api/warren/rebalance`, body: `{` + allQueues + `}`},
@@ -199,6 +203,55 @@ func (s *site) addShovel() {
 	})
 }
 
+func (s *site) awaitFederationLink() {
+	s.await("the federation link runs", func() bool {
+		var links []struct{ ID, Exchange, Status string }
+		s.do("GET /api/federation-links/%2F", &links)
+		for _, l := range links {
+			if l.Exchange == "federated" {
+				s.names["id"] = l.ID
+				return l.Status == "running"
+			}
+		}
+		return false
+	})
+}
+
+func (s *site) useTunnel(request string) {
+	r := s.newRequest(request)
+	r.Header.Set("Connection", "Upgrade")
+	r.Header.Set("Upgrade", "amqp")
+	response, err := s.client.Do(r)
+	s.must(err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusSwitchingProtocols {
+		s.Fatalf("%s: status %d", request, response.StatusCode)
+	}
+	s.useAMQP091(response.Body.(io.ReadWriteCloser))
+}
+
+// backupHeader begins a backup without definitions, whose size therefore does not follow the site's.
+var backupHeader = backup.Header{ID: [16]byte{7: 1}, Level: 6, Definitions: []byte("{}")}
+
+func (s *site) beginRestore() {
+	s.send("DELETE /api/queues/%2F/restored", io.Discard)
+	s.do(`PUT /api/queues/%2F/restored {"durable":true}`, nil)
+	s.do(`POST /api/warren/restore/begin {"backup":"1","level":6,"queues":[{"vhost":"/","name":"restored","messages":1}]}`, nil)
+}
+
+func (s *site) restoreMessages(request string) {
+	var file strings.Builder
+	w, err := backup.NewWriter(&file, backupHeader)
+	s.must(err)
+	s.must(w.Write(&backup.Queue{VHost: "/", Name: "restored", Kind: backup.KindQueue, NextSeq: 2, Queued: 1}))
+	s.must(w.Write(&backup.Message{Message: queue.Message{Properties: []byte{0, 0}}, State: backup.Queued, Seq: 1, Enqueued: time.Now()}))
+	s.must(w.Close())
+	var report restore.Report
+	if s.do(request+file.String(), &report); len(report.Queues) != 1 || report.Queues[0].State != restore.Complete || report.Queues[0].Loaded != 1 {
+		s.Fatalf("the message was not restored: %+v", report)
+	}
+}
+
 // endpoint is an operation of the OpenAPI document.
 type endpoint struct {
 	Cost       class `json:"x-cost"`
@@ -248,14 +301,15 @@ func (x *recipe) request(s *site, method, pattern, query string) string {
 	if query = cmp.Or(query, x.query); query != "" {
 		path += "?" + query
 	}
-	if method == http.MethodGet || (method == http.MethodDelete && x.refused == 0) {
+	if method == http.MethodGet || method == http.MethodDelete {
 		return method + " " + path
 	}
 	return method + " " + path + " " + x.body
 }
 
 // routeOperations returns an operation for each route, and one for a page of each list that follows the total. Reads come first.
-func (s *site) routeOperations() []operation {
+// It adds the routes that it leaves out to staged.
+func (s *site) routeOperations(staged stagedRoutes) []operation {
 	var document struct {
 		Paths map[string]map[string]*endpoint
 	}
@@ -268,9 +322,13 @@ func (s *site) routeOperations() []operation {
 			if e == nil {
 				continue
 			}
+			if x.staged {
+				staged[method+" "+pattern] = e.Cost
+				continue
+			}
 			var opposite string
 			switch {
-			case x.refused != 0 || x.prepare != nil:
+			case x.prepare != nil:
 			case method == http.MethodPut && e.takes("If-None-Match"):
 				opposite = http.MethodDelete
 			case method == http.MethodDelete && methods["put"] != nil:
@@ -308,6 +366,10 @@ func (s *site) routeOperation(c class, x *recipe, method, pattern, query, opposi
 			request = x.request(s, method, pattern, query)
 		},
 		run: func() {
+			if x.send != nil {
+				x.send(s, request)
+				return
+			}
 			var start firstBytes
 			if status := s.send(request, &start); (x.refused == 0 && status >= 300) || (x.refused != 0 && status != x.refused) {
 				s.Errorf("%s: status %d: %s; the route %s %s needs a recipe that works", request, status, start, method, pattern)

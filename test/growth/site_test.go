@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/test/live"
 	"github.com/warrenmq/warren/test/mqttclient"
 	"github.com/warrenmq/warren/test/ports"
@@ -32,6 +34,7 @@ type site struct {
 	live.Node
 	mqtt, stomp, stream, metrics string
 	client                       *http.Client
+	xmpp                         *xmppServer // nil unless the gateway is enabled
 
 	names   map[string]string // the values of path parameters
 	channel *amqp.Channel     // of the probe connection
@@ -46,19 +49,29 @@ func dataDirectory(t *testing.T) string {
 	return dir
 }
 
-func start(t *testing.T, dir string) *site {
+func newSite(t *testing.T) *site {
 	s := &site{T: t, client: &http.Client{Transport: &http.Transport{DisableCompression: true}}}
 	t.Cleanup(s.client.CloseIdleConnections)
+	return s
+}
+
+func start(t *testing.T, dir string, options ...func(*site, *node.Config)) *site {
+	s := newSite(t)
 	free, err := ports.Addresses(4)
 	s.must(err)
 	s.mqtt, s.stomp, s.stream, s.metrics = free[0], free[1], free[2], free[3]
-	s.Node = live.Start(t, node.Config{
+	cfg := node.Config{
 		DataDir: dir, Metrics: s.metrics, Logger: slog.New(slog.DiscardHandler),
 		Protocols: node.Protocols{
-			MQTT: node.Listeners{Listen: s.mqtt}, STOMP: node.Listeners{Listen: s.stomp},
+			Plugins: []string{plugins.WebAMQP},
+			MQTT:    node.Listeners{Listen: s.mqtt}, STOMP: node.Listeners{Listen: s.stomp},
 			Stream: node.StreamProtocol{Listeners: node.Listeners{Listen: s.stream}},
 		},
-	}, "n1")[0]
+	}
+	for _, option := range options {
+		option(s, &cfg)
+	}
+	s.Node = live.Start(t, cfg, "n1")[0]
 	return s
 }
 
@@ -69,8 +82,8 @@ func (s *site) must(err error) {
 	}
 }
 
-// send sends a request of the form "METHOD PATH BODY", and writes the response's body to out.
-func (s *site) send(request string, out io.Writer) (status int) {
+// newRequest parses a request of the form "METHOD PATH BODY".
+func (s *site) newRequest(request string) *http.Request {
 	s.Helper()
 	method, rest, _ := strings.Cut(request, " ")
 	path, body, _ := strings.Cut(rest, " ")
@@ -85,6 +98,17 @@ func (s *site) send(request string, out io.Writer) (status int) {
 	if path == "/api/login" {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
+	return r
+}
+
+// send sends a request of the form "METHOD PATH BODY", and writes the response's body to out.
+func (s *site) send(request string, out io.Writer) (status int) {
+	s.Helper()
+	return s.roundTrip(s.newRequest(request), out)
+}
+
+func (s *site) roundTrip(r *http.Request, out io.Writer) (status int) {
+	s.Helper()
 	response, err := s.client.Do(r)
 	s.must(err)
 	defer response.Body.Close()
@@ -126,6 +150,7 @@ var background = map[string][]string{
 	"policies": {`{"vhost":"/","name":"p#","pattern":"^q#$","apply-to":"queues","definition":{"max-length":1000000}}`},
 	"queues": {
 		`{"vhost":"/","name":"q#","durable":true}`, `{"vhost":"v#","name":"q","durable":true}`,
+		`{"vhost":"v#","name":"transient","durable":false}`,
 		`{"vhost":"/","name":"s#","durable":true,"arguments":{"x-queue-type":"stream"}}`,
 	},
 	"exchanges": {`{"vhost":"/","name":"x#","type":"direct","durable":true}`},
@@ -181,14 +206,24 @@ func (s *site) publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing
 	}
 }
 
-func (s *site) dialMQTT(connect packet.Connect) *mqttclient.Client {
+func (s *site) dialTCP(address string) net.Conn {
 	s.Helper()
-	conn, err := net.Dial("tcp", s.mqtt)
+	conn, err := net.Dial("tcp", address)
 	s.must(err)
 	s.must(conn.SetDeadline(time.Now().Add(10 * live.Patience)))
+	return conn
+}
+
+func (s *site) dialMQTT(connect packet.Connect) *mqttclient.Client {
+	s.Helper()
+	return s.connectMQTT(s.dialTCP(s.mqtt), connect)
+}
+
+func (s *site) connectMQTT(conn net.Conn, connect packet.Connect) *mqttclient.Client {
+	s.Helper()
 	c := mqttclient.New(conn, packet.V5)
 	connect.KeepAlive = 0
-	_, err = c.Connect(connect)
+	_, err := c.Connect(connect)
 	s.must(err)
 	return c
 }
@@ -236,10 +271,36 @@ func (s *site) connect(size int) {
 		reader.DeclarePublisher(fmt.Sprint("s", i), "")
 		reader.Subscribe(0, fmt.Sprint("s", i), 0)
 	}
+	s.addBacklog(size)
+}
+
+func (s *site) addBacklog(size int) {
 	s.do(`PUT /api/queues/%2F/backlog {"durable":true}`, nil)
 	c := s.dial("guest", "guest", "/")
 	s.publish(s.confirming(c), "", "backlog", amqp.Publishing{}, 20*size)
 	s.must(c.Close())
+}
+
+// addLinks adds a federation link and a shovel for every tenth unit of the site's size, and the federation link of the probes.
+func (s *site) addLinks(size int) {
+	s.do(`PUT /api/vhosts/upstream {}`, nil)
+	s.do(`PUT /api/parameters/federation-upstream/%2F/local {"value":{"uri":"amqp:///upstream"}}`, nil)
+	s.do(`PUT /api/policies/%2F/federated {"pattern":"^federated","apply-to":"exchanges","definition":{"federation-upstream":"local"}}`, nil)
+	federate := func(exchange string) {
+		s.do(`PUT /api/exchanges/upstream/`+exchange+` {"type":"direct","durable":true}`, nil)
+		s.do(`PUT /api/exchanges/%2F/`+exchange+` {"type":"direct","durable":true}`, nil)
+	}
+	federate("federated")
+	for i := range size / 10 {
+		federate(fmt.Sprint("federated", i))
+		s.do(fmt.Sprintf(`PUT /api/parameters/shovel/upstream/s%d {"value":{"src-uri":"amqp:///upstream","src-queue":"in%[1]d",`+
+			`"dest-uri":"amqp:///upstream","dest-queue":"out%[1]d"}}`, i), nil)
+	}
+	s.await("the links run", func() bool {
+		var links []struct{ State string }
+		s.do("GET /api/warren/links?columns=state", &links)
+		return len(slices.DeleteFunc(links, func(l struct{ State string }) bool { return l.State != "running" })) == size/10*2+1
+	})
 }
 
 // probes are the definitions that the operations work on.
