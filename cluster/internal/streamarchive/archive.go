@@ -16,6 +16,8 @@
 //   - The leader's offloader uploads and verifies them (offloader.go), and each replica's evictor then deletes its copy (evictor.go).
 //   - The leader deletes the objects of removed messages (object_deleter.go), and compares the store with its state (object_auditor.go).
 //   - The leader recalls a segment whose object is damaged (recaller.go), and ends the recall if the object is back (object_repair.go).
+//   - The leader keeps a manifest of each stream in the store (manifests.go), and reads the objects to verify them (object_scrubber.go).
+//   - Nothing is written or deleted unless StorageConfig.CheckOwner agrees.
 //
 // Most tests need real groups, so they are in package group.
 //

@@ -2,6 +2,7 @@ package streamarchive
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -28,6 +29,14 @@ type StorageConfig struct {
 
 	Objects   objectstore.Store // the store for offloaded segments; nil if the node has none
 	ClusterID func() string     // the cluster's current ID, or "" while it is unknown; required with Objects
+	// CheckOwner fails unless the cluster may write and delete objects below its ID now. Nil means that it always may.
+	CheckOwner func(context.Context) error
+	// Arguments returns the declared arguments of a stream, for its manifest. If it is nil, no manifests are kept.
+	Arguments func(queue.ID) (arguments map[string]any, declared bool)
+	// ObjectScrubRate is the number of bytes per second that the node reads to verify objects. Unless it is positive, none are verified.
+	ObjectScrubRate int64
+	// ObjectScrubInterval is the least time from the start of one pass over a group's objects to the next.
+	ObjectScrubInterval time.Duration
 }
 
 // Limits control when a stream's messages move from the log to a segment file. Zero fields select the defaults.
@@ -75,6 +84,7 @@ type Node struct {
 	cfg       Config
 	copying   chan struct{} // holds one element for each segment file that is being written
 	uploading chan struct{} // the same for uploads
+	scrubbing chan struct{} // full while an object is being verified, and during the pause after that
 	repairs   nodeRepairs
 	watcher   watcher
 }
@@ -83,7 +93,7 @@ type Node struct {
 func Open(cfg Config) (n *Node, err error) {
 	n, c := &Node{cfg: cfg, copying: make(chan struct{}, maxCopies)}, cfg.Storage
 	n.watcher.corruptObjects = make(map[streamfile.ID]string)
-	n.uploading = make(chan struct{}, maxUploads)
+	n.uploading, n.scrubbing = make(chan struct{}, maxUploads), make(chan struct{}, 1)
 	n.watcher.node, n.watcher.wake = n, make(chan struct{}, 1)
 	c.Limits = c.Limits.withDefaults()
 	if c.CheckSpace == nil {

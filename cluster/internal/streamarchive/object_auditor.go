@@ -25,11 +25,12 @@ const (
 // objectAuditor compares a group's objects with the leader's state. It finds the objects that an earlier leader has not deleted, and the
 // offloaded segments that have no object. It sends no requests while the group has neither.
 type objectAuditor struct {
-	archive  *Archive
-	deleter  *objectDeleter
-	recaller *recaller
-	inUse    chan struct{} // signaled while the group has objects
-	soon     chan struct{} // requests an early listing
+	archive   *Archive
+	deleter   *objectDeleter
+	recaller  *recaller
+	manifests *manifestKeeper
+	inUse     chan struct{} // signaled while the group has objects
+	soon      chan struct{} // requests an early listing
 
 	mu      sync.Mutex
 	listed  bool
@@ -37,8 +38,10 @@ type objectAuditor struct {
 	err     error // of the latest listing
 }
 
-func newObjectAuditor(a *Archive, deleter *objectDeleter, r *recaller) *objectAuditor {
-	return &objectAuditor{archive: a, deleter: deleter, recaller: r, inUse: make(chan struct{}, 1), soon: make(chan struct{}, 1)}
+func newObjectAuditor(a *Archive, t *tiering) *objectAuditor {
+	return &objectAuditor{
+		archive: a, deleter: t.deleter, recaller: t.recaller, manifests: t.manifests, inUse: make(chan struct{}, 1), soon: make(chan struct{}, 1),
+	}
 }
 
 func (au *objectAuditor) addStatus(s *TieringStatus) {
@@ -88,6 +91,7 @@ func (au *objectAuditor) auditUntilDone(ctx context.Context) (inUse bool) {
 			au.record(orphans, err)
 		}
 		if err == nil {
+			au.manifests.audit()
 			return inUse
 		}
 	}

@@ -17,14 +17,17 @@ const (
 	silentHoldWait = time.Minute
 	// deleteFailures is the number of failed deletions after which a pass assumes that the store is down.
 	deleteFailures = 3
+	// ownerCheckEvery is how long a pass relies on one check of the cluster's ownership.
+	ownerCheckEvery = 5 * time.Second
 )
 
 // objectDeleter deletes the objects below the current cluster ID whose messages retention or a deletion has removed. The leader's state
 // holds only committed changes, so such a proof stays valid when the leader is deposed. It keeps its list only in memory, because the next
 // leader's auditor finds the rest.
 type objectDeleter struct {
-	archive *Archive
-	wake    chan struct{}
+	archive   *Archive
+	manifests *manifestKeeper
+	wake      chan struct{}
 
 	mu      sync.Mutex
 	pending map[streamfile.ID]removal
@@ -37,8 +40,8 @@ type removal struct {
 	at      time.Time
 }
 
-func newObjectDeleter(a *Archive) *objectDeleter {
-	return &objectDeleter{archive: a, wake: make(chan struct{}, 1), pending: make(map[streamfile.ID]removal)}
+func newObjectDeleter(a *Archive, manifests *manifestKeeper) *objectDeleter {
+	return &objectDeleter{archive: a, manifests: manifests, wake: make(chan struct{}, 1), pending: make(map[streamfile.ID]removal)}
 }
 
 // add does not block.
@@ -90,9 +93,16 @@ func (d *objectDeleter) pass(ctx context.Context) (failed error) {
 	// A hold that begins after this query passes a read barrier before it lists segments, so it sees every removal in pending.
 	oldest, allResponded := a.oldestHold(ctx)
 	failures := 0
+	var checkedAt time.Time
 	for id, r := range pending { // in random order, so that one object cannot hold up the others
 		if oldest < r.applied || (!allResponded && time.Since(r.at) < silentHoldWait) {
 			continue
+		}
+		if time.Since(checkedAt) >= ownerCheckEvery {
+			if err := a.node.checkOwner(ctx); err != nil {
+				return err
+			}
+			checkedAt = time.Now()
 		}
 		if err := d.delete(ctx, id, uploader); err != nil {
 			failed, failures = err, failures+1
@@ -112,6 +122,7 @@ func (d *objectDeleter) delete(ctx context.Context, id streamfile.ID, uploader s
 		if err := a.node.objects().Delete(ctx, id.ObjectKey(uploader)); err != nil {
 			return err
 		}
+		d.manifests.review(id.Queue)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -12,12 +12,8 @@ import (
 	"github.com/warrenmq/warren/internal/objectstore"
 )
 
-const (
-	// statTimeout limits how long a store that hangs can delay the work on local files.
-	statTimeout = 10 * time.Second
-	// streamedBytes is the size from which a read of an object also requests the rest. Only a file's header is read alone.
-	streamedBytes = 4 << 10
-)
+// statTimeout limits how long a store that hangs can delay the work on local files.
+const statTimeout = 10 * time.Second
 
 var (
 	errStoreNotSet = errors.New("this node has no object store; set object_store on every node")
@@ -36,6 +32,14 @@ func (n *Node) uploader() (string, error) {
 		return id, nil
 	}
 	return "", errNoClusterID
+}
+
+// checkOwner must succeed before each change to the store.
+func (n *Node) checkOwner(ctx context.Context) error {
+	if check := n.cfg.Storage.CheckOwner; check != nil {
+		return check(ctx)
+	}
+	return nil
 }
 
 // statObject looks for a file's object in this node's store. An error means that the store has failed, which says nothing about the object.
@@ -68,45 +72,9 @@ func (n *Node) verifyObject(ctx context.Context, id streamfile.ID, uploader stri
 	if size != int64(id.Size) {
 		return fmt.Errorf("%w: the object has %d bytes instead of %d", streamfile.ErrCorrupt, size, id.Size)
 	}
-	read, done := n.scanObject(ctx, id.ObjectKey(uploader), size)
+	read, done := streamfile.ScanObject(ctx, n.objects(), id.ObjectKey(uploader), size)
 	defer done()
 	return streamfile.VerifyContent(id, read, nil)
-}
-
-// scanObject returns a function that reads an object of a known size, past the cache. Consecutive reads share one request.
-func (n *Node) scanObject(ctx context.Context, key string, size int64) (read streamfile.ReadFunc, done func()) {
-	var body io.ReadCloser
-	var at, end int64 // the rest of body
-	done = func() {
-		if body != nil {
-			body.Close() // it was only read, so an error loses nothing
-			body = nil
-		}
-	}
-	return func(p []byte, offset int64) (err error) {
-		next := offset + int64(len(p))
-		if next > size {
-			return fmt.Errorf("%w: the object has only %d bytes: %w", streamfile.ErrCorrupt, size, io.EOF)
-		}
-		if body == nil || offset != at || next > end {
-			done()
-			if end = next; len(p) >= streamedBytes {
-				end = size
-			}
-			if body, err = n.objects().Get(ctx, key, offset, end-offset); err != nil {
-				body = nil
-				return err
-			}
-		}
-		at = next
-		if _, err = io.ReadFull(body, p); err != nil {
-			done()
-		}
-		if err == io.EOF || err == io.ErrUnexpectedEOF { // a broken transfer is another error
-			return fmt.Errorf("%w: the object ends before byte %d", streamfile.ErrCorrupt, next)
-		}
-		return err
-	}, done
 }
 
 // uploadFile copies a local file to the store, and returns once it has read the object back and verified it.
@@ -116,6 +84,9 @@ func (n *Node) uploadFile(ctx context.Context, id streamfile.ID, uploader string
 		defer func() { <-n.uploading }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+	if err := n.checkOwner(ctx); err != nil {
+		return err
 	}
 	if err := n.Files.Verify(id, func(int) error { return ctx.Err() }); err != nil {
 		return err

@@ -23,11 +23,13 @@ const (
 // offloader uploads the segments that are due to leave the disks, and tells the deleter about the objects that retention removes. It
 // sleeps while the group has no tiered stream.
 type offloader struct {
-	archive *Archive
-	deleter *objectDeleter
-	auditor *objectAuditor
-	wake    chan struct{}
-	status  atomic.Pointer[TieringStatus]
+	archive   *Archive
+	deleter   *objectDeleter
+	auditor   *objectAuditor
+	manifests *manifestKeeper
+	scrubber  *objectScrubber
+	wake      chan struct{}
+	status    atomic.Pointer[TieringStatus]
 
 	streams map[queue.ID]*tieredStream // guarded by the state lock; the values are owned by run
 
@@ -45,9 +47,9 @@ type uploadResult struct {
 	err     error
 }
 
-func newOffloader(a *Archive, deleter *objectDeleter, auditor *objectAuditor) *offloader {
+func newOffloader(a *Archive, t *tiering) *offloader {
 	o := &offloader{
-		archive: a, deleter: deleter, auditor: auditor, wake: make(chan struct{}, 1),
+		archive: a, deleter: t.deleter, auditor: t.auditor, manifests: t.manifests, scrubber: t.scrubber, wake: make(chan struct{}, 1),
 		streams: make(map[queue.ID]*tieredStream), results: make(chan uploadResult, maxUploads),
 	}
 	o.status.Store(new(TieringStatus))
@@ -140,6 +142,9 @@ func (o *offloader) pass(ctx context.Context) (delay time.Duration) {
 	if o.uploads > 0 || status.OffloadedSegments > 0 {
 		wait.Signal(o.auditor.inUse)
 	}
+	if status.OffloadedSegments > 0 {
+		wait.Signal(o.scrubber.inUse)
+	}
 	o.status.Store(&status)
 	return delay
 }
@@ -161,6 +166,7 @@ func (o *offloader) update(t *tieredStream) {
 		})
 	}
 	o.deleter.add(removed)
+	o.manifests.set(t.id, t.remote)
 	if deleted { // an earlier leader may have left objects that the state never listed
 		wait.Signal(o.auditor.soon)
 	}
@@ -219,6 +225,7 @@ func (o *offloader) finish(ctx context.Context, r uploadResult) {
 	switch {
 	case r.err == nil:
 		t.dropLocal(segment)
+		t.remote.last = max(t.remote.last, segment.Last)
 		t.pauses.Reset()
 		t.retryAt = time.Time{}
 	case ctx.Err() == nil && a.needsFile(&segment.Segment):

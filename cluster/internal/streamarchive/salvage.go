@@ -34,7 +34,7 @@ func (r *Repairer) salvage(
 	a := r.archive
 	copies := slices.Concat(a.readers(ctx, m.id, corruptOn), r.files.CopiesAside(m.id), r.files.MisnamedCopies(m.id))
 	if object.condition == copyCorrupt {
-		read, done := a.node.scanObject(ctx, m.id.ObjectKey(object.uploader), object.Size)
+		read, done := streamfile.ScanObject(ctx, a.node.objects(), m.id.ObjectKey(object.uploader), object.Size)
 		defer done()
 		copies = append(copies, read)
 	}

@@ -20,6 +20,7 @@ type tieredStream struct {
 	localBytes     uint64
 	offloaded      int
 	offloadedBytes uint64
+	remote         remoteFacts
 
 	scanned  uint64                   // the sequence number at which the scan of the segments continues
 	repairs  uint64                   // State.SegmentRepairs at the start of the scan
@@ -65,10 +66,12 @@ func (t *tieredStream) takeRemoved(s *queue.State) (removed []streamfile.ID) {
 func (t *tieredStream) follow(s *queue.State, q *queue.Queue, group uint64, uploader string) (complete bool) {
 	if q == nil {
 		t.limits, t.offloaded, t.offloadedBytes, t.local, t.scanned = queue.LocalLimits{}, 0, 0, nil, 0
+		t.remote = remoteFacts{}
 		return true
 	}
 	t.offloaded, t.offloadedBytes = q.Offloaded()
 	t.limits, t.localBytes = q.Settings().Local, q.Bytes()-t.offloadedBytes
+	t.remote.follow(q)
 	for len(t.local) > 0 && !isLocal(s, t.local[0].Number) {
 		t.local = t.local[1:]
 	}
@@ -116,8 +119,10 @@ func (t *tieredStream) add(s *queue.Segment, group uint64, uploader string) {
 	t.scanned = s.Last + 1
 	if s.Uploader != "" && uploader != "" {
 		t.addObject(streamObject{streamfile.IDOf(group, s), s.Uploader != uploader})
+		t.remote.last = max(t.remote.last, s.Last)
 		if s.Uploader != uploader {
 			t.formerID = s.Uploader
+			t.remote.addFormer(s.Uploader)
 		}
 	}
 	if s.Offloaded {

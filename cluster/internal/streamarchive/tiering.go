@@ -26,7 +26,11 @@ type TieringStatus struct {
 	Unlisted         bool // whether this replica is a leader with a store, and has yet to do that
 	Orphans          int  // objects that the state neither lists nor proves removed
 
-	Error string // why an upload, a deletion or a check of the objects has failed; empty once it has succeeded
+	ScrubRemainingBytes uint64    // of the objects that the current pass has yet to verify
+	ScrubFailures       int       // objects that the current or the latest pass has found missing, corrupt or unreadable
+	ScrubbedAt          time.Time // when the latest pass ended; zero if none has
+
+	Error string // why an upload, a deletion, a manifest or a check of the objects has failed; empty once it has succeeded
 
 	KeptFiles int // offloaded files that this replica keeps because it cannot see their objects
 }
@@ -38,6 +42,8 @@ func (a *Archive) Tiering(leading bool) (s TieringStatus) {
 		t.deleter.addStatus(&s)
 		t.auditor.addStatus(&s)
 		t.recaller.addStatus(&s)
+		t.manifests.addStatus(&s)
+		t.scrubber.addStatus(&s)
 	}
 	s.Unlisted = leading && !s.Listed && a.node.Files != nil && a.node.objects() != nil
 	s.KeptFiles = a.evictor.kept()
@@ -57,13 +63,16 @@ type tiering struct {
 	deleter   *objectDeleter
 	auditor   *objectAuditor
 	recaller  *recaller
+	manifests *manifestKeeper
+	scrubber  *objectScrubber
 }
 
 // leadTiering runs until ctx ends.
 func (a *Archive) leadTiering(ctx context.Context) {
-	t := &tiering{deleter: newObjectDeleter(a), recaller: newRecaller(a)}
-	t.auditor = newObjectAuditor(a, t.deleter, t.recaller)
-	t.offloader = newOffloader(a, t.deleter, t.auditor)
+	t := &tiering{recaller: newRecaller(a), manifests: newManifestKeeper(a)}
+	t.deleter, t.scrubber = newObjectDeleter(a, t.manifests), newObjectScrubber(a, t.recaller)
+	t.auditor = newObjectAuditor(a, t)
+	t.offloader = newOffloader(a, t)
 	a.tiering.Store(t)
 	defer a.tiering.Store(nil)
 	var parts sync.WaitGroup
@@ -72,6 +81,8 @@ func (a *Archive) leadTiering(ctx context.Context) {
 		parts.Go(func() { t.deleter.run(ctx) })
 		parts.Go(func() { t.auditor.run(ctx) })
 		parts.Go(func() { t.recaller.run(ctx) })
+		parts.Go(func() { t.manifests.run(ctx) })
+		parts.Go(func() { t.scrubber.run(ctx) })
 	}
 	t.offloader.run(ctx)
 }

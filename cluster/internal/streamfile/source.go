@@ -56,6 +56,9 @@ func (x *Index) Span(offset, maxBytes int64) int64 {
 	return b.Offset - offset
 }
 
+// BlockEnd returns the last sequence number of the block that holds seq, which must be in the file's range.
+func (x *Index) BlockEnd(seq uint64) uint64 { return x.block(x.find(seq)).Next - 1 }
+
 // Copy returns a reader for a copy of the indexed file.
 func (x *Index) Copy(source Source) Copy { return Copy{index: &x.index, source: source} }
 
