@@ -43,8 +43,9 @@ func queryNodes(ctx context.Context, peers nodequery.Client, stuck nodequery.Req
 // gatherFacts combines the nodes' reports into the input of the doctor's rules. sum holds the merged lists of the stuck report.
 func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *nodeReports, cluster *health.Cluster, sum *stuckJSON) *doctor.Facts {
 	f := &doctor.Facts{
-		Cluster: doctor.Cluster{Health: *cluster}, Targets: s.targets.missing(s.defs, req.VHosts),
-		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
+		Cluster: doctor.Cluster{Health: *cluster, TieredStreams: tieredStreams(s.defs, cluster, req.VHosts)},
+		Targets: s.targets.missing(s.defs, req.VHosts),
+		Queues:  s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
 		Holders: mergeHolders(r.facts), Declarers: s.census.declarers(ctx, s.defs, s.peers, req, len(cluster.Nodes)),
 	}
 	if req.Name == "" && req.Value == "" { // a narrower report would blame the few clients that it covers

@@ -35,6 +35,8 @@ type Streams struct {
 	// GiveUp lists a stream's files of which no node has an intact copy. If confirm is set, it removes their unreadable messages.
 	// It is optional.
 	GiveUp func(ctx context.Context, group uint64, stream queue.ID, confirm bool) ([]UnavailableFile, error)
+	// ClaimObjects makes the cluster the owner of the objects below its ID. It is nil if the node has no object store.
+	ClaimObjects func(context.Context) error
 }
 
 // UnavailableFile describes a stream's segment file of which no responding node has an intact copy.
@@ -54,6 +56,7 @@ func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []
 		(&streams.Groups{Defs: defs, Audit: audit, Peers: peers, Groups: s.Groups}).Routes(),
 		(&streams.Offsets{Defs: defs, Audit: audit, Peers: peers, Tracking: s.Tracking}).Routes(),
 		(&streams.Unavailable{Defs: defs, Audit: audit, GiveUp: s.GiveUp}).Routes(),
+		(&streams.Claim{Audit: audit, Take: s.ClaimObjects}).Routes(),
 	)
 }
 

@@ -30,6 +30,7 @@ type fakeStreams struct {
 func (f *fakeStreams) config() Streams {
 	return Streams{
 		Tracking: f, Groups: f, Readers: f, MaxPartitions: 3, Lags: func() []leader.ConsumerLag { return f.lags },
+		ClaimObjects: func(context.Context) error { return f.err },
 		GiveUp: func(context.Context, uint64, queue.ID, bool) ([]UnavailableFile, error) {
 			file := UnavailableFile{VHost: "/", Stream: "s", File: "1-2-1-9-99-00000000000000ab.stream", Condition: "absent", Returnable: true}
 			file.Add(0, 8, 9)

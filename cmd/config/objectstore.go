@@ -1,5 +1,7 @@
 package config
 
+import "time"
+
 // objectStore returns the settings for the store of tiered streams. The node validates the URLs, because an error from a flag's value
 // would repeat any credentials in it.
 func (s *Settings) objectStore() []Setting {
@@ -22,5 +24,9 @@ func (s *Settings) objectStore() []Setting {
 			Meaning: "Server-side encryption that uploads to the object store ask for: AES256, aws:kms or aws:kms:dsse (default: no encryption header, so the bucket's default applies)."},
 		{Flag: "object-store-kms-key-id", Value: text(&o.KMSKeyID),
 			Meaning: "ID or ARN of the KMS key for an object_store_encryption of aws:kms or aws:kms:dsse (default: the object store's own key)."},
+		{Flag: "object-store-scrub-rate", Default: "1MiB", Value: rate(&o.ScrubRate),
+			Meaning: "Average bytes per second that this node reads from the object store to check its objects for corruption. 0 disables those checks."},
+		{Flag: "object-store-scrub-interval", Default: "7d", Value: orNever(&o.ScrubInterval, time.Second),
+			Meaning: "Time from the start of one check of all objects for corruption to the start of the next. Each check downloads every object once. 0 disables those checks."},
 	}
 }

@@ -31,6 +31,8 @@ import (
 //	fenced      marker: another process was found running as this node (fenced.go)
 //	members.json, claimable, claimed
 //	            the state for rejoining after the loss of a disk (claims.go)
+//	objects.json
+//	            the proof that this directory, and not a copy, owns the objects of tiered streams
 //	reset.json  marker: a reset has not finished emptying the directory (reset.go)
 const format = 1
 

@@ -32,6 +32,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/bucketclaim"
 	"github.com/warrenmq/warren/cmd/node/internal/collect"
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
@@ -85,6 +86,8 @@ type builder struct {
 	gate      *gate.Gate
 
 	objectStore *objectstore.Monitor // nil if the node has no object store
+	claim       *bucketclaim.Keeper  // nil without an object store
+	location    bucketclaim.Location // of the data directory
 	tokens      *oauth2.Backend      // nil without OAuth 2
 
 	edge        *edge.Edge

@@ -73,10 +73,11 @@ func (b *builder) serveManagement(ctx context.Context) error {
 }
 
 func (b *builder) streamManagement() management.Streams {
+	_, claimObjects := b.claimFuncs()
 	return management.Streams{
 		Tracking: b.tracker.Tracking, Groups: b.tracker.Groups, Connections: b.clients.StreamConnections, Lags: b.tracker.Lags,
 		MaxPartitions: validOr(b.cfg.Protocols.Stream.Settings, stream.DefaultConfig()).MaxPartitions, Readers: b.queues(),
-		GiveUp: b.cluster.Host.GiveUpMessages,
+		GiveUp: b.cluster.Host.GiveUpMessages, ClaimObjects: claimObjects,
 	}
 }
 

@@ -32,7 +32,7 @@ func (b *builder) startMetrics(p *parts) error {
 		b.memory.Collect,
 		collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Collect,
 		collect.MQTT{Meta: b.cluster.Meta, Retained: b.retained.Ledger}.Collect,
-		collect.Tiering{Store: b.objectStore, Host: b.cluster.Host}.Collect,
+		collect.Tiering{Store: b.objectStore, Claim: b.claim, Host: b.cluster.Host}.Collect,
 		b.xmppCluster().Collect,
 		b.tracker.Collect,
 		b.quotas.Collect,

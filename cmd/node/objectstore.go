@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,21 @@ type ObjectStore struct {
 	Addressing          string // auto, path or virtual; default: the AWS profile's addressing_style
 	Encryption          string // the server-side encryption that uploads ask for; default: the bucket's
 	KMSKeyID            string // the key for an Encryption with KMS
+
+	// ScrubRate is the number of bytes per second that the node reads to verify objects. Default: 1 MiB. If it is negative, none are verified.
+	ScrubRate int64
+	// ScrubInterval is the time between the starts of two passes over the objects. Default: 7 days. If it is negative, none are verified.
+	ScrubInterval time.Duration
 }
+
+func (o ObjectStore) scrubRate() int64 {
+	if o.ScrubInterval < 0 {
+		return 0
+	}
+	return cmp.Or(o.ScrubRate, 1<<20)
+}
+
+func (o ObjectStore) scrubInterval() time.Duration { return cmp.Or(o.ScrubInterval, 7*24*time.Hour) }
 
 func (o ObjectStore) encryption() s3.Encryption {
 	return s3.Encryption{Algorithm: o.Encryption, KMSKeyID: o.KMSKeyID}

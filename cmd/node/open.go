@@ -71,6 +71,9 @@ func (b *builder) open() (err error) {
 	if err := b.openObjectStore(); err != nil {
 		return err
 	}
+	if err := b.locateDataDir(identity); err != nil {
+		return err
+	}
 	if err := b.assemble(keys, identity.Incarnation()); err != nil {
 		return err
 	}

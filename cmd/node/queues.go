@@ -94,6 +94,8 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 }
 
 func (b *builder) assembleHost() (err error) {
+	b.assembleClaim()
+	checkOwner, _ := b.claimFuncs()
 	b.cluster.Host, err = group.NewHost(group.Config{
 		Self:    b.cluster.Self.Node,
 		Entries: func(id uint64) (group.Entries, error) { return b.log.Group(id), nil },
@@ -132,7 +134,8 @@ func (b *builder) assembleHost() (err error) {
 		Streams: group.StreamConfig{
 			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,
 			CheckSpace: b.cluster.Alarms.CheckHeadroom, Memory: b.memory.Budget,
-			Objects: b.objects(), ClusterID: func() string { return b.cluster.Meta.Status().ClusterID },
+			Objects: b.objects(), ClusterID: func() string { return b.cluster.Meta.Status().ClusterID }, CheckOwner: checkOwner, Arguments: b.queueArguments,
+			ObjectScrubRate: b.cfg.ObjectStore.scrubRate(), ObjectScrubInterval: b.cfg.ObjectStore.scrubInterval(),
 		},
 	})
 	if err != nil {

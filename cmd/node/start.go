@@ -146,6 +146,9 @@ func (b *builder) startQueues(p *parts) {
 	p.start("record of removals", func(ctx context.Context) error { return b.removed.Run(ctx, b.view.HasVHost) })
 	p.start("dead-lettering", b.deadLetters.Run)
 	p.start("slow node detection", b.slowNodes.Run)
+	if b.claim != nil {
+		p.start("object store claim", b.claim.Run)
+	}
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)
 	p.start("definitions", b.definitions.Run)

@@ -13,6 +13,7 @@ const (
 	StoresDiffer       = "object_stores_differ"
 	UploadsOverdue     = "uploads_overdue"
 	ObjectsNotVisible  = "objects_not_visible"
+	ObjectsNotOwned    = "objects_not_owned"
 )
 
 // MaxUploadDelay is how long segments may wait for their upload.
@@ -22,6 +23,7 @@ const MaxUploadDelay = 10 * time.Minute
 type ObjectStore struct {
 	URL     string `json:"url"`
 	Checked bool   `json:"checked,omitempty"` // false until a request has ended
+	Doubt   string `json:"doubt,omitempty"`   // why the cluster may not own its objects, as a clause
 
 	// These fields are empty while the store works.
 	Cause  string `json:"cause,omitempty"`
@@ -44,6 +46,9 @@ type Tiering struct {
 	Orphans       uint64 `json:"orphans,omitempty"`        // objects that are neither in use nor known to be removed
 	FormerCluster uint64 `json:"former_cluster,omitempty"` // segments whose objects are below a former cluster ID
 	FormerID      string `json:"former_id,omitempty"`      // one of those IDs
+
+	ScrubRemaining uint64 `json:"scrub_remaining,omitempty"` // bytes that the current pass over the objects has yet to verify
+	ScrubFailures  uint64 `json:"scrub_failures,omitempty"`  // objects that the current or latest pass has found missing, corrupt or unreadable
 
 	KeptFiles uint64 `json:"kept_files,omitempty"` // offloaded files that the replica keeps because it cannot see their objects
 }
@@ -80,7 +85,7 @@ func (c *Cluster) tieringProblems() (found []Problem) {
 	return found
 }
 
-// storeProblems leaves out the effects of a store that is failing or not configured.
+// storeProblems leaves out the effects of a store that is failing, not configured or not owned.
 func (c *Cluster) storeProblems(n *Node) (found []Problem) {
 	add := func(kind, predicate string, match func(*Group) bool) {
 		if ids := c.groupsWhere(match); len(ids) > 0 {
@@ -95,6 +100,10 @@ func (c *Cluster) storeProblems(n *Node) (found []Problem) {
 		found = append(found, Problem{
 			Kind: StoreFailing, Cause: s.Cause, Node: n.Name, Groups: c.groupsWhere(holdsTiered),
 			Summary: "Node " + n.Name + " cannot use " + s.URL + ", because " + s.Text,
+		})
+	case s.Doubt != "":
+		add(ObjectsNotOwned, "neither uploads nor deletes objects, because its cluster may be a copy of another", func(g *Group) bool {
+			return g.Leader == n.Name && (g.needsStore() || g.Tiering.Deletions > 0)
 		})
 	default:
 		add(UploadsOverdue, "is behind with its uploads to the object store", func(g *Group) bool {

@@ -48,3 +48,8 @@ type Resumer[Sink any] interface {
 type VHostLease interface {
 	AwaitVisibleIn(ctx context.Context, vhost string) error
 }
+
+// Locator is an optional part of a node.Identity that is not a real directory. It returns the fields of a bucketclaim.Location.
+type Locator interface {
+	Location() (directory, mount string)
+}

@@ -65,6 +65,8 @@ var recipes = []recipe{
 	{match: `^GET .*/amqp$`, send: (*site).useTunnel},
 	{match: `^DELETE /api/federation-links/`, prepare: (*site).awaitFederationLink},
 	{match: `^POST /api/warren/restore/messages`, prepare: (*site).beginRestore, send: (*site).restoreMessages},
+	// This route needs an object store, and writes one object.
+	{match: `/object-store/claim$`, refused: 503},
 
 	{match: `/maintenance$|/suspension$`, disruptive: true},
 	{match: `/limits/memory$`, body: `{"value":"0.6"}`},

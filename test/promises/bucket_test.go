@@ -42,6 +42,13 @@ func (b *bucket) contents() map[string][]byte {
 	return maps.Clone(b.objects)
 }
 
+// segments returns the objects that hold messages.
+func (b *bucket) segments() map[string][]byte {
+	objects := b.contents()
+	maps.DeleteFunc(objects, func(key string, _ []byte) bool { return !strings.HasSuffix(key, ".stream") })
+	return objects
+}
+
 func (b *bucket) put(key string, content []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -5,6 +5,7 @@ package promises
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -14,6 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/objectstore/manifest"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -42,7 +44,7 @@ func testReleasedObjects(t *testing.T, released, current build, end func(*cluste
 	s := &remoteStream{t: t, node: n, store: store}
 	s.declare()
 	s.grow(3)
-	objects := store.contents()
+	objects := store.segments()
 	keys := slices.Sorted(maps.Keys(objects))
 
 	check(t, w.Stop(ctx)) // a new leader looks for missing objects
@@ -58,11 +60,12 @@ func testReleasedObjects(t *testing.T, released, current build, end func(*cluste
 	n.Become(current.binary)
 	check(t, w.Serve(ctx))
 	s.awaitHeld(2)
+	s.awaitManifest()
 	store.put(keys[1], objects[keys[1]])
 	s.awaitHeld(3)
 	s.grow(1)
 	s.replay(ctx)
-	now := store.contents()
+	now := store.segments()
 	for key, content := range objects {
 		if !bytes.Equal(now[key], content) || !bytes.HasPrefix(content, segmentHeader(released.segmentFormat)) {
 			t.Errorf("object %s was changed or removed, or does not have format %d", key, released.segmentFormat)
@@ -113,10 +116,22 @@ func (s *remoteStream) replay(ctx context.Context) {
 func (s *remoteStream) awaitObjects(want int) {
 	s.t.Helper()
 	eventually(s.t, func() error {
-		if keys := slices.Sorted(maps.Keys(s.store.contents())); len(keys) != want {
+		if keys := slices.Sorted(maps.Keys(s.store.segments())); len(keys) != want {
 			return fmt.Errorf("the bucket has the objects %q, want %d", keys, want)
 		}
 		return nil
+	})
+}
+
+func (s *remoteStream) awaitManifest() {
+	s.t.Helper()
+	eventually(s.t, func() error {
+		for _, content := range s.store.contents() {
+			if m, err := manifest.Decode(content); err == nil && m.Name == "remote" {
+				return nil
+			}
+		}
+		return errors.New("the bucket has no manifest of the stream")
 	})
 }
 

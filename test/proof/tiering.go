@@ -153,11 +153,13 @@ func (c *tieredCluster) awaitOffloaded(ctx context.Context, published, local int
 	})
 }
 
-// awaitEmptyStore waits until nothing is left below the nodes' prefix.
+// awaitEmptyStore waits until nothing of a stream is left below the nodes' prefix. The nodes' claims and the progress of the scrub stay.
 func (c *tieredCluster) awaitEmptyStore(ctx context.Context) error {
 	return pollUpTo(ctx, offloadLimit, func(ctx context.Context) error {
 		for o, err := range c.objects.List(ctx, "") {
-			return errors.Join(fmt.Errorf("the store still has %q", o.Key), err)
+			if err != nil || (!strings.Contains(o.Key, "/claims/") && !strings.Contains(o.Key, "/scrub/")) {
+				return errors.Join(fmt.Errorf("the store still has %q", o.Key), err)
+			}
 		}
 		return nil
 	})

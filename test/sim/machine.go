@@ -25,6 +25,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
@@ -274,7 +275,9 @@ func (m *Machine) config(p *process) node.Config {
 		TransientBytes: transientBytes, ReplicateTransient: m.c.replicateTransient, ClusterLimits: m.c.clusterLimits,
 		Logger: slog.New(&nodeHandler{record: m.c.log, name: m.Name, p: p}),
 		World: node.World{
-			Identity: func(string, string) (node.Identity, error) { return identity{m.disk.incarnation, m.disk.epoch}, nil },
+			Identity: func(string, string) (node.Identity, error) {
+				return identity{m.disk.incarnation, m.disk.epoch, m.disk.fileCopies, m.disk.mounts}, nil
+			},
 			FS:       p.files,
 			Segments: segmentBytes,
 			Listen:   p.listen,
@@ -403,10 +406,17 @@ type nothing struct{}
 func (nothing) Close() error { return nil }
 
 type identity struct {
-	incarnation string
-	epoch       uint64
+	incarnation        string
+	epoch              uint64
+	fileCopies, mounts int
 }
+
+var _ optional.Locator = identity{}
 
 func (i identity) Incarnation() string { return i.incarnation }
 func (i identity) Epoch() uint64       { return i.epoch }
 func (i identity) Close() error        { return nil }
+
+func (i identity) Location() (directory, mount string) {
+	return fmt.Sprint("copy ", i.fileCopies), fmt.Sprint("mount ", i.mounts)
+}

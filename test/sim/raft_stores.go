@@ -29,6 +29,9 @@ type disk struct {
 	epoch       uint64
 	stores      map[string]*raftState
 	metaCorrupt bool // the definitions cannot be read
+
+	fileCopies int // how often the data directory was replaced with a copy of its files
+	mounts     int // how often the disk was moved to another host, or replaced with a copy
 }
 
 // raftState is a Raft group's persistent state outside the shared log.

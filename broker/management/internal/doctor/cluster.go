@@ -12,6 +12,8 @@ type Cluster struct {
 	Health           health.Cluster
 	LeaderlessQueues []string // the queues of groups without a leader, as far as the user may see them
 	Unchecked        []string // the nodes that did not report on their queues and clients
+
+	TieredStreams map[uint64]string // by group, a stream that needs the object store, if the user may see one
 }
 
 func (c *Cluster) findings() (found []Finding) {
@@ -112,7 +114,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		explainEntries(f, p.Files)
 	case health.FilesSetAside:
 		explainSetAside(f, c.Health.Node(p.Node).Report)
-	case health.StoreFailing, health.StoreNotConfigured, health.StoresDiffer, health.UploadsOverdue, health.ObjectsNotVisible:
+	case health.StoreFailing, health.StoreNotConfigured, health.StoresDiffer, health.UploadsOverdue, health.ObjectsNotVisible, health.ObjectsNotOwned:
 		c.explainTiering(f, p)
 	case health.CertificateExpiring, health.CertificateExpired, health.CertificateNotYetValid, health.CertificateReloadFailed,
 		health.RevocationListExpiring, health.RevocationListExpired, health.RevocationListMissing:

@@ -14,9 +14,10 @@ import (
 var storeRemedies = map[objectstore.Cause]string{
 	objectstore.Unreachable: "Check that the store runs, and check the node's object_store_endpoint, its network and the store's certificate.",
 	objectstore.Slow:        "Check the store's load and request limits, and the network between the node and the store.",
-	objectstore.Denied:      "Check the node's credentials and clock. The credentials must allow listing the bucket, and reading, writing and deleting objects.",
-	objectstore.NoBucket:    "Create the bucket, or correct the node's object_store and object_store_endpoint.",
-	objectstore.Full:        "Add space to the store, raise the bucket's quota, or shorten the streams' retention.",
+	objectstore.Denied: "Check the node's credentials and clock. The credentials must allow listing the bucket, and reading, writing and deleting objects. " +
+		"If the objects are encrypted with a KMS key, they must also allow kms:GenerateDataKey and kms:Decrypt on that key.",
+	objectstore.NoBucket: "Create the bucket, or correct the node's object_store and object_store_endpoint.",
+	objectstore.Full:     "Add space to the store, raise the bucket's quota, or shorten the streams' retention.",
 }
 
 // explainTiering adds the evidence and the remedy to a finding about tiered streams.
@@ -28,6 +29,9 @@ func (c *Cluster) explainTiering(f *Finding, p *health.Problem) {
 		f.Remedy = cmp.Or(storeRemedies[objectstore.Cause(p.Cause)], "Look for the error in the store's log.")
 	case health.StoreNotConfigured:
 		f.Evidence = []string{"It uploads nothing, deletes no offloaded file, and cannot read remote messages."}
+		if names := c.tieredStreams(p.Groups); len(names) > 0 {
+			f.Evidence = append(f.Evidence, "Its tiered streams include "+list(names)+".")
+		}
 		f.Remedy = "Set the same object_store on every node, and restart them one at a time. " +
 			"If no stream has remote bytes, you can remove local-max-age and local-max-length-bytes from the policies instead."
 	case health.StoresDiffer:
@@ -37,6 +41,13 @@ func (c *Cluster) explainTiering(f *Finding, p *health.Problem) {
 		f.Evidence = []string{fmt.Sprintf("Segments have been waiting for more than %d minutes, and stay on the replicas' disks.", health.MaxUploadDelay/time.Minute)}
 		f.Remedy = "If the amount falls, as after a new policy or an outage, wait. Otherwise, check the node's log, " +
 			"its permission to write objects, and its bandwidth to the store."
+	case health.ObjectsNotOwned:
+		f.Evidence = []string{
+			"The ownership is in doubt, because " + c.Health.Node(p.Node).ObjectStore().Doubt + ".",
+			"Remote messages stay readable. Old data stays on the local disks, which can fill up, and the objects of removed messages stay in the store.",
+		}
+		f.Remedy = "If this is a test copy, leave it as it is. If no other cluster needs the objects, as after a move or the restore of a disk copy, " +
+			"run warrenctl claim_objects --force."
 	case health.ObjectsNotVisible:
 		f.Evidence = []string{"It keeps " + count(sum.KeptFiles, "file") + " that a leader has uploaded, so its disk use grows."}
 		f.Remedy = "Check that object_store and object_store_endpoint name the same store as on the other nodes, and that the node may read the objects."
@@ -48,6 +59,15 @@ func (c *Cluster) explainTiering(f *Finding, p *health.Problem) {
 		f.Evidence = append(f.Evidence, "The last error was: "+sum.Error+".")
 	}
 	f.Evidence = append(f.Evidence, affected(p, "", "This affects these queue groups: %s.")...)
+}
+
+func (c *Cluster) tieredStreams(groups []uint64) (names []string) {
+	for _, id := range groups {
+		if name := c.TieredStreams[id]; name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // sumTiering sums what the problem's node reports about the problem's groups.
@@ -89,9 +109,10 @@ func (c *Cluster) storeURLs() (urls []string) {
 	return urls
 }
 
-// notes describes objects that take up space in the store. They harm no client, so they do not change the verdict.
+// notes describes the scrub of the objects, and the objects that take up space in the store. They do not change the verdict. An object that
+// harms a client has its own finding.
 func (c *Cluster) notes() (texts []string) {
-	var orphans, former uint64
+	var orphans, former, unverified uint64
 	var withOrphans []uint64
 	var formerIDs []string
 	for _, g := range c.Health.Groups {
@@ -103,9 +124,16 @@ func (c *Cluster) notes() (texts []string) {
 		if t.Orphans > 0 {
 			withOrphans = append(withOrphans, g.ID)
 		}
+		if unverified += t.ScrubRemaining; t.ScrubFailures > 0 {
+			texts = append(texts, fmt.Sprintf("The latest scrub of queue group %d found %s missing, corrupt or unreadable. The leader's log has the keys.",
+				g.ID, count(t.ScrubFailures, "object")))
+		}
 		if t.Deletions > 0 && t.Error != "" {
 			texts = append(texts, fmt.Sprintf("Queue group %d has %s left to delete. Its last error was: %s.", g.ID, count(t.Deletions, "object"), t.Error))
 		}
+	}
+	if unverified > 0 {
+		texts = append(texts, fmt.Sprintf("The scrub of the object store has %.1f MiB left to verify.", float64(unverified)/(1<<20)))
 	}
 	if orphans > 0 {
 		texts = append(texts, fmt.Sprintf("The object store has %s that no stream uses, in these queue groups: %s. "+

@@ -26,7 +26,7 @@ func diagnoseTiered(change func(stores []*health.ObjectStore, g *health.GroupFac
 		}})
 	}
 	f.Groups = []health.GroupFacts{g}
-	return Diagnose(&Facts{Cluster: Cluster{Health: *health.Assess(&f)}})
+	return Diagnose(&Facts{Cluster: Cluster{Health: *health.Assess(&f), TieredStreams: map[uint64]string{4: "history"}}})
 }
 
 func TestFindingsAboutTieringHaveEvidenceAndARemedy(t *testing.T) {
@@ -45,11 +45,14 @@ func TestFindingsAboutTieringHaveEvidenceAndARemedy(t *testing.T) {
 			"Node n1 cannot use s3://b/p, because it fails", "since 1970-01-01T00:00:01Z: the detail", "Old data stays", "3.0 MiB waiting", "object_store_endpoint",
 		}},
 		{failing("slow"), health.StoreFailing, []string{"request limits"}},
-		{failing("denied"), health.StoreFailing, []string{"credentials"}},
+		{failing("denied"), health.StoreFailing, []string{"credentials", "kms:GenerateDataKey and kms:Decrypt"}},
 		{failing("no_bucket"), health.StoreFailing, []string{"Create the bucket"}},
 		{failing("full"), health.StoreFailing, []string{"Add space"}},
 		{failing("failed"), health.StoreFailing, []string{"the store's log"}},
-		{func(s []*health.ObjectStore, _ *health.GroupFacts) { s[1] = nil }, health.StoreNotConfigured, []string{"Node n2", "Set the same", "groups: 4."}},
+		{func(s []*health.ObjectStore, _ *health.GroupFacts) { s[1] = nil }, health.StoreNotConfigured, []string{"Node n2", "Set the same", "groups: 4.", "include history."}},
+		{func(s []*health.ObjectStore, g *health.GroupFacts) {
+			s[0].Doubt, s[1].Doubt, g.Tiering = "it was copied", "it was copied", health.Tiering{Deletions: 1}
+		}, health.ObjectsNotOwned, []string{"Node n1 neither", "because it was copied", "warrenctl claim_objects --force"}},
 		{func(s []*health.ObjectStore, _ *health.GroupFacts) { s[2].URL = "s3://c" }, health.StoresDiffer, []string{"n2 uses s3://b/p, n3 uses s3://c"}},
 		{func(_ []*health.ObjectStore, g *health.GroupFacts) {
 			g.Tiering.WaitingBytes, g.Tiering.WaitingFor, g.Tiering.Error = 1<<20, time.Hour, "read-only"
@@ -76,9 +79,12 @@ func TestLeftoverObjectsAreNotedWithoutChangingTheVerdict(t *testing.T) {
 		t.Errorf("a deletion in progress has the notes %q", r.Notes)
 	}
 	r := diagnoseTiered(func(_ []*health.ObjectStore, g *health.GroupFacts) {
-		g.Tiering = health.Tiering{Orphans: 2, FormerCluster: 3, FormerID: "old", Deletions: 1, Error: "locked"}
+		g.Tiering = health.Tiering{Orphans: 2, FormerCluster: 3, FormerID: "old", Deletions: 1, Error: "locked", ScrubRemaining: 1 << 20, ScrubFailures: 2}
 	})
-	for _, want := range []string{"2 orphans", "3 objects below a former cluster ID (old)", "1 object left to delete. Its last error was: locked"} {
+	for _, want := range []string{
+		"1.0 MiB left to verify", "found 2 objects missing",
+		"2 orphans", "3 objects below a former cluster ID (old)", "1 object left to delete. Its last error was: locked",
+	} {
 		if r.Verdict != Healthy || !strings.Contains(fmt.Sprint(r.Notes), want) {
 			t.Errorf("the verdict is %s, and the notes should have %q: %q", r.Verdict, want, r.Notes)
 		}

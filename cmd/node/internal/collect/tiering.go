@@ -1,10 +1,12 @@
 package collect
 
 import (
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cmd/node/internal/bucketclaim"
 	"github.com/warrenmq/warren/internal/objectstore"
 )
 
@@ -12,6 +14,7 @@ import (
 // lead a tiered stream.
 type Tiering struct {
 	Store *objectstore.Monitor // nil if the node has none
+	Claim *bucketclaim.Keeper  // nil without a store
 	Host  *group.Host
 }
 
@@ -19,11 +22,14 @@ type Tiering struct {
 func (t Tiering) Collect(f *metrics.Families) {
 	addObjectStore(f, t.Store)
 	f.Gauge("warren_object_store_cache_bytes", "Memory that this node uses to cache remote stream messages.", float64(t.Host.ObjectCacheBytes()))
+	f.Gauge("warren_object_store_ownership_in_doubt", "1 if this node neither uploads nor deletes objects, because its cluster may be a copy of another.",
+		gauge(t.Claim.Doubt() != ""))
 	var groups []group.TieringStatus
 	for _, g := range t.Host.Groups() {
 		groups = append(groups, g.Tiering())
 	}
 	addTiering(f, groups)
+	addScrub(f, groups)
 }
 
 // The states of a store that are not the cause of a failure.
@@ -93,4 +99,26 @@ func addTiering(f *metrics.Families, groups []group.TieringStatus) {
 	if listed {
 		f.Gauge("warren_tiering_orphans", "Objects that no stream uses and that Warren keeps, in the queue groups that this node leads.", float64(sum.Orphans))
 	}
+}
+
+func addScrub(f *metrics.Families, groups []group.TieringStatus) {
+	var remaining uint64
+	var failures int
+	var ended []float64 // 0 for a group without a complete pass
+	for _, g := range groups {
+		remaining, failures = remaining+g.ScrubRemainingBytes, failures+g.ScrubFailures
+		if g.OffloadedSegments > 0 {
+			ended = append(ended, float64(max(g.ScrubbedAt.Unix(), 0)))
+		}
+	}
+	oldest := 0.0
+	if len(ended) > 0 {
+		oldest = slices.Min(ended)
+	}
+	f.Gauge("warren_tiering_scrub_remaining_bytes", "Size of the objects that the current scrub has yet to verify, in the queue groups that this node leads.",
+		float64(remaining))
+	f.Gauge("warren_tiering_scrub_failures", "Objects that the latest scrub has found missing, corrupt or unreadable, in the queue groups that this node leads.",
+		float64(failures))
+	f.Gauge("warren_tiering_scrub_completed_timestamp_seconds", "Oldest time at which the latest scrub ended, among the queue groups with objects that this node leads. "+
+		"It is 0 until each has completed one.", oldest)
 }

@@ -50,3 +50,13 @@ func TestOrphansAreOmittedUntilTheyAreKnown(t *testing.T) {
 		expectCollected(t, collect, "warren_tiering_orphans 3")
 	})
 }
+
+func TestTheScrubIsAsOldAsItsOldestGroup(t *testing.T) {
+	groups := []group.TieringStatus{
+		{OffloadedSegments: 1, ScrubbedAt: time.Unix(70, 0), ScrubRemainingBytes: 5}, {OffloadedSegments: 1, ScrubbedAt: time.Unix(60, 0), ScrubFailures: 2}, {},
+	}
+	collect := func(f *metrics.Families) { addScrub(f, groups) }
+	expectCollected(t, collect, "warren_tiering_scrub_completed_timestamp_seconds 60", "warren_tiering_scrub_remaining_bytes 5", "warren_tiering_scrub_failures 2")
+	groups[2].OffloadedSegments = 1
+	expectCollected(t, collect, "warren_tiering_scrub_completed_timestamp_seconds 0")
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/node/internal/bucketclaim"
 	"github.com/warrenmq/warren/cmd/node/internal/clients"
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
@@ -45,6 +46,7 @@ type Config struct {
 	Paused                 func() string              // see model.Report
 	Pair                   func() model.Pair
 	ObjectStore            *objectstore.Monitor // nil if the node has none
+	Claim                  *bucketclaim.Keeper  // nil without an object store
 	Certificates           Certificates
 	Links                  *Links
 	Throttling             func() *model.Throttling
@@ -150,7 +152,7 @@ func (c *Checker) objectStore() *model.ObjectStore {
 		return nil
 	}
 	s := c.cfg.ObjectStore.Status()
-	r := &model.ObjectStore{URL: s.URL, Checked: s.Checked}
+	r := &model.ObjectStore{URL: s.URL, Checked: s.Checked, Doubt: c.cfg.Claim.Doubt()}
 	if s.Cause != "" {
 		r.Cause, r.Text, r.Detail, r.Since = string(s.Cause), s.Cause.Text(), s.Detail, s.Since.UnixMilli()
 	}

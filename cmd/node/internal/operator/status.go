@@ -186,6 +186,7 @@ func tieringOf(s group.TieringStatus) health.Tiering {
 		Streams: uint64(s.Streams), Offloaded: uint64(s.OffloadedSegments), WaitingBytes: s.DueBytes, Error: s.Error, Unlisted: s.Unlisted,
 		Deletions: uint64(s.AwaitingDeletion), Orphans: uint64(s.Orphans), KeptFiles: uint64(s.KeptFiles),
 		FormerCluster: uint64(s.FormerSegments), FormerID: s.FormerID,
+		ScrubRemaining: s.ScrubRemainingBytes, ScrubFailures: uint64(s.ScrubFailures),
 	}
 	if !s.DueSince.IsZero() {
 		t.WaitingFor = time.Since(s.DueSince)

@@ -1,0 +1,337 @@
+// Package bucketclaim decides whether a cluster owns the objects below its ID in the object store. A copy of the data directories has the
+// same ID and the same state, so the decision rests on what a copy does not share with its original.
+//
+// Each node keeps a claim in the store: a random token that it replaces regularly, after saving the new one in its data directory. A node
+// holds its claim if the store has one of its tokens, and the data directory is the one that saved the token (see Location). A copy of the
+// files therefore never holds a claim, and a copy of the disk holds none once the original has renewed it. On another disk or after a
+// reboot, a node first watches its claim, because the original may be about to renew it.
+//
+// The cluster owns the objects if more of its running nodes hold their claims than have lost or still watch them, or if the store has no
+// claim at all. Each node of an owning cluster then writes its claim, so new and moved nodes need no operator. The protocol uses no
+// conditional writes. If two copies write a claim at the same time, one of them finds the other's token at its next check.
+//
+// Keeper.writing is taken before Keeper.mu.
+package bucketclaim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/nodepb"
+	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+const (
+	// renewEvery is the time between two renewals of a claim.
+	renewEvery = 30 * time.Second
+	// watchTime is how long a claim must stay unchanged to show that no other process renews it.
+	watchTime = 75 * time.Second
+	// maxTokenBytes limits what is read of a claim.
+	maxTokenBytes = 256
+)
+
+type standing = nodepb.ClaimStanding
+
+const (
+	none      = nodepb.ClaimStanding_CLAIM_NONE
+	held      = nodepb.ClaimStanding_CLAIM_HELD
+	watched   = nodepb.ClaimStanding_CLAIM_WATCHED
+	copied    = nodepb.ClaimStanding_CLAIM_COPIED
+	overtaken = nodepb.ClaimStanding_CLAIM_OVERTAKEN
+)
+
+// ErrWaiting means that the ownership will be known shortly.
+var ErrWaiting = errors.New("the node is still checking that no copy of its cluster uses the object store")
+
+// DoubtError means that the cluster may be a copy. Only Take ends that.
+type DoubtError struct{ Reason string }
+
+func (e *DoubtError) Error() string {
+	return "this cluster may not own its objects, because " + e.Reason + "; run warrenctl doctor"
+}
+
+// Peers reaches the other nodes of the cluster, by their ServerIDs.
+type Peers interface {
+	Members() []string // all nodes, including this one
+	Running() []string // without this one
+	// Standing calls Keeper.standing on a node. A node that has no Keeper has no claim.
+	Standing(ctx context.Context, node string, fresh bool) (standing, error)
+	// Take calls Keeper.takeOwn on a node, if that has a Keeper.
+	Take(ctx context.Context, node string) error
+}
+
+// Config configures a Keeper. All fields are required.
+type Config struct {
+	Store     objectstore.Store
+	Self      string        // ServerID
+	ClusterID func() string // known once Run is called
+	Peers     Peers
+	Disk      log.FS
+	Path      string // of the file with the node's tokens
+	Location  Location
+	Logger    *slog.Logger
+}
+
+// Keeper keeps a node's claim.
+type Keeper struct {
+	cfg     Config
+	loaded  chan struct{} // closed when record is set
+	writing chan struct{} // full while the record or a claim is being written
+	pruned  []string      // the members at the latest removal of other claims; guarded by writing
+
+	mu           sync.Mutex
+	record       record
+	watching     bool      // whether the claim may belong to a process that still runs
+	watchedSince time.Time // the first of an unbroken series of reads
+	latest       standing
+	stored       string // the token that the latest read has found
+	doubt        string // the reason of the latest DoubtError, until the cluster owns the objects
+}
+
+// New returns a Keeper. Call Run as well.
+func New(cfg Config) *Keeper {
+	return &Keeper{cfg: cfg, loaded: make(chan struct{}), writing: make(chan struct{}, 1)}
+}
+
+// Run renews the node's claim while its cluster owns the objects, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) error {
+	logged, pauses := "", backoff.Exponential{First: time.Second, Limit: renewEvery}
+	for pause := time.Duration(0); wait.Sleep(ctx, pause) && ctx.Err() == nil; {
+		err := k.step(ctx)
+		if pause = pauses.Next(); err == nil {
+			pause, logged = renewEvery, ""
+			pauses.Reset()
+		} else if errors.Is(err, ErrWaiting) {
+			pause = min(pause, 5*time.Second)
+		} else if ctx.Err() == nil && objectstore.CauseOf(err) == "" && err.Error() != logged { // the monitor logs the store's failures
+			logged = err.Error()
+			k.cfg.Logger.Warn("cannot renew the claim to the objects of tiered streams", "error", err)
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) step(ctx context.Context) error {
+	return k.write(ctx, func() error {
+		var saveErr error
+		if !k.isLoaded() {
+			if saveErr = k.load(); !k.isLoaded() {
+				return saveErr
+			}
+		}
+		if err := k.Check(ctx); err != nil {
+			return cmp.Or(saveErr, err)
+		}
+		if err := k.renew(ctx); err != nil {
+			return err
+		}
+		if members := slices.Sorted(slices.Values(k.cfg.Peers.Members())); slices.Contains(members, k.cfg.Self) && !slices.Equal(members, k.pruned) {
+			// An old copy of removed nodes would otherwise hold their claims forever.
+			if err := k.deleteClaims(ctx, members); err != nil {
+				return err
+			}
+			k.pruned = members
+		}
+		return nil
+	})
+}
+
+func (k *Keeper) write(ctx context.Context, f func() error) error {
+	select {
+	case k.writing <- struct{}{}:
+		defer func() { <-k.writing }()
+		return f()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (k *Keeper) isLoaded() bool {
+	select {
+	case <-k.loaded:
+		return true
+	default:
+		return false
+	}
+}
+
+// Doubt returns the reason why the cluster may not own its objects, or "". A nil Keeper has none.
+func (k *Keeper) Doubt() string {
+	if k == nil {
+		return ""
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.doubt
+}
+
+// Check returns nil if the cluster owns its objects now. It reads the node's claim, asks the other nodes, and writes nothing.
+func (k *Keeper) Check(ctx context.Context) error {
+	if !k.isLoaded() {
+		return ErrWaiting
+	}
+	own, err := k.standing(ctx, true)
+	if err != nil {
+		return err
+	}
+	claimed := true
+	if own == none { // before the poll, so that it covers every claim in the listing
+		nodes, err := k.listClaims(ctx)
+		if err != nil {
+			return err
+		}
+		claimed = slices.ContainsFunc(nodes, func(node string) bool { return node != k.cfg.Self }) // Run may just have written the first claim
+	}
+	// If this node's claim is gone, another cluster may just have taken all of them, which the other nodes have yet to notice.
+	count := k.poll(ctx, own != held)
+	count[own]++
+	err = verdict(count, claimed)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.doubt = ""
+	if doubt, ok := errors.AsType[*DoubtError](err); ok {
+		k.doubt = doubt.Reason
+	}
+	return err
+}
+
+// verdict decides from the number of nodes in each standing.
+func verdict(count map[standing]int, claimed bool) error {
+	lost := count[copied] + count[overtaken]
+	switch {
+	case count[held] > lost+count[watched], !claimed && lost+count[watched] == 0:
+		return nil
+	case count[held]+count[watched] > lost:
+		return ErrWaiting
+	case count[overtaken] > 0:
+		return &DoubtError{"another copy of its data directories has used the object store since this one was made"}
+	case count[copied] > 0:
+		return &DoubtError{"its data directories were copied or moved"}
+	}
+	return &DoubtError{"only other nodes with its cluster ID have claims in the object store"}
+}
+
+// poll counts the other nodes that respond, by their standing.
+func (k *Keeper) poll(ctx context.Context, fresh bool) map[standing]int {
+	nodes := k.cfg.Peers.Running()
+	standings := make([]standing, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		asking.Go(func() {
+			var err error
+			if standings[i], err = k.cfg.Peers.Standing(ctx, node, fresh); err != nil {
+				k.cfg.Logger.Debug("node did not report on its claim to the objects", "node", node, "error", err)
+			}
+		})
+	}
+	asking.Wait()
+	count := make(map[standing]int)
+	for _, s := range standings {
+		count[s]++
+	}
+	return count
+}
+
+// standing returns the node's standing. Unless it is fresh, it is that of the latest read.
+func (k *Keeper) standing(ctx context.Context, fresh bool) (standing, error) {
+	if !fresh || !k.isLoaded() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return k.latest, nil
+	}
+	token, found, err := objectstore.Read(ctx, k.cfg.Store, k.prefix()+k.cfg.Self, maxTokenBytes)
+	k.mu.Lock() // after the read, so that the record has the token of a concurrent renewal
+	defer k.mu.Unlock()
+	if err != nil { // the store may also have kept the original from renewing the claim
+		k.watchedSince = time.Time{}
+		return none, err
+	}
+	if k.watchedSince.IsZero() {
+		k.watchedSince = time.Now()
+	}
+	k.stored = string(token)
+	switch {
+	case found && !slices.Contains(k.record.Tokens, k.stored):
+		k.latest = overtaken
+	case k.record.Location.Directory != k.cfg.Location.Directory:
+		k.latest = copied
+	case !found:
+		k.latest = none
+	case k.watching && time.Since(k.watchedSince) < watchTime:
+		k.latest = watched
+	default:
+		k.latest = held
+	}
+	return k.latest, nil
+}
+
+func (k *Keeper) prefix() string { return k.cfg.ClusterID() + "/claims/" }
+
+// listClaims returns the nodes that have a claim in the store.
+func (k *Keeper) listClaims(ctx context.Context) (nodes []string, err error) {
+	prefix := k.prefix()
+	for o, err := range k.cfg.Store.List(ctx, prefix) {
+		if err != nil {
+			return nil, err
+		}
+		nodes = append(nodes, o.Key[len(prefix):])
+	}
+	return nodes, nil
+}
+
+func (k *Keeper) deleteClaims(ctx context.Context, except []string) error {
+	nodes, err := k.listClaims(ctx)
+	for _, node := range nodes {
+		if err == nil && !slices.Contains(except, node) {
+			err = k.cfg.Store.Delete(ctx, k.prefix()+node)
+		}
+	}
+	return err
+}
+
+// Take makes this cluster the owner, on an operator's word. Any other cluster with the same ID loses its claims.
+func (k *Keeper) Take(ctx context.Context) error {
+	nodes := k.cfg.Peers.Running()
+	results := make([]error, len(nodes))
+	var taking sync.WaitGroup // all at once, so that a running owner has no time to take single claims back
+	for i, node := range nodes {
+		taking.Go(func() {
+			if err := k.cfg.Peers.Take(ctx, node); err != nil {
+				results[i] = fmt.Errorf("node %s: %w", node, err)
+			}
+		})
+	}
+	err := k.takeOwn(ctx)
+	taking.Wait()
+	if err = cmp.Or(err, errors.Join(results...)); err == nil {
+		err = k.deleteClaims(ctx, append(nodes, k.cfg.Self))
+	}
+	if err == nil {
+		err = k.Check(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("claim the objects: %w", err)
+	}
+	return nil
+}
+
+func (k *Keeper) takeOwn(ctx context.Context) error {
+	if !k.isLoaded() {
+		return ErrWaiting
+	}
+	return k.write(ctx, func() error {
+		k.mu.Lock()
+		k.stored = k.record.newest() // an unconfirmed token may be known to another copy
+		k.mu.Unlock()
+		return k.renew(ctx)
+	})
+}

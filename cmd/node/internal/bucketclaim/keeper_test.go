@@ -1,0 +1,310 @@
+package bucketclaim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/log/memfs"
+	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/objectstore/memstore"
+)
+
+type machine struct {
+	disk     *memfs.FS
+	location Location
+	keeper   *Keeper // nil while it is stopped
+	stop     func()
+}
+
+// site is a cluster. It implements Peers for its nodes through peersOf.
+type site struct {
+	*testing.T
+	store *memstore.Store
+
+	mu    sync.Mutex
+	nodes map[string]*machine
+}
+
+// withSite calls f with a cluster that has been running for a while.
+func withSite(t *testing.T, size int, f func(*site)) {
+	t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s := &site{T: t, store: new(memstore.Store), nodes: make(map[string]*machine)}
+			for i := range size {
+				s.add(fmt.Sprint("n", i))
+			}
+			time.Sleep(time.Minute + time.Second)
+			s.expectOwner(true)
+			f(s)
+		})
+	})
+}
+
+func (s *site) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *site) add(name string) {
+	m := &machine{disk: memfs.New(1), location: Location{"directory", "mount"}}
+	s.must(m.disk.MkdirAll("/data"))
+	s.mu.Lock()
+	s.nodes[name] = m
+	s.mu.Unlock()
+	s.start(name)
+}
+
+func (s *site) names() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.nodes))
+}
+
+func (s *site) keeper(name string) *Keeper {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m := s.nodes[name]; m != nil {
+		return m.keeper
+	}
+	return nil
+}
+
+func (s *site) start(names ...string) {
+	for _, name := range names {
+		m := s.nodes[name]
+		k := New(Config{
+			Store: s.store, Self: name, ClusterID: func() string { return "cluster" }, Peers: peersOf{s, name},
+			Disk: m.disk, Path: "/data/objects.json", Location: m.location, Logger: slog.New(slog.DiscardHandler),
+		})
+		ctx, cancel := context.WithCancel(s.Context())
+		ended := make(chan error, 1)
+		s.mu.Lock()
+		m.keeper, m.stop = k, func() { cancel(); s.must(<-ended) }
+		s.mu.Unlock()
+		go func() { ended <- k.Run(ctx) }()
+		synctest.Wait()
+	}
+}
+
+func (s *site) stop(names ...string) {
+	for _, name := range names {
+		s.nodes[name].stop()
+		s.mu.Lock()
+		s.nodes[name].keeper = nil
+		s.mu.Unlock()
+	}
+}
+
+// The locations of the two kinds of copy.
+var fileCopy, diskCopy = Location{"other directory", "mount"}, Location{"directory", "other mount"}
+
+// clone returns a stopped copy of the cluster.
+func (s *site) clone(at Location) *site {
+	c := &site{T: s.T, store: s.store, nodes: make(map[string]*machine)}
+	for name, m := range s.nodes {
+		c.nodes[name] = &machine{disk: m.disk.Clone(), location: at}
+	}
+	return c
+}
+
+func (s *site) expectOwner(want bool) {
+	s.Helper()
+	for _, name := range s.names() {
+		if k := s.keeper(name); k != nil {
+			if err := k.Check(s.Context()); (err == nil) != want {
+				s.Fatalf("%s: the check returned %v, want ownership: %t", name, err, want)
+			}
+		}
+	}
+}
+
+// expectDoubt checks that the cluster never owns the objects in the next minutes, and ends up asking for an operator.
+func (s *site) expectDoubt() {
+	s.Helper()
+	for range 60 {
+		s.expectOwner(false)
+		time.Sleep(5 * time.Second)
+	}
+	if name := s.names()[0]; s.keeper(name).Doubt() == "" {
+		s.Fatalf("%s reports no doubt", name)
+	}
+}
+
+type peersOf struct {
+	*site
+	self string
+}
+
+func (p peersOf) Members() []string { return p.names() }
+
+func (p peersOf) Running() []string {
+	return slices.DeleteFunc(p.names(), func(name string) bool { return name == p.self || p.keeper(name) == nil })
+}
+
+func (p peersOf) Standing(ctx context.Context, node string, fresh bool) (standing, error) {
+	if k := p.keeper(node); k != nil {
+		return k.standing(ctx, fresh)
+	}
+	return none, errors.New("down")
+}
+
+func (p peersOf) Take(ctx context.Context, node string) error { return p.keeper(node).takeOwn(ctx) }
+
+func TestACopyNeverOwnsTheObjects(t *testing.T) {
+	for name, history := range map[string]func(s *site) (clone *site){
+		"files, the original runs": func(s *site) *site { return s.clone(fileCopy) },
+		"files, the original is stopped": func(s *site) *site {
+			s.stop(s.names()...)
+			return s.clone(fileCopy)
+		},
+		"disks, the original runs": func(s *site) *site { return s.clone(diskCopy) },
+		"disks, the original has run since": func(s *site) *site {
+			defer s.stop(s.names()...)
+			defer time.Sleep(renewEvery)
+			return s.clone(diskCopy)
+		},
+		"a release without claims": func(s *site) *site {
+			c := s.clone(diskCopy)
+			for _, m := range c.nodes {
+				s.must(m.disk.Remove("/data/objects.json"))
+			}
+			return c
+		},
+		"a corrupt file": func(s *site) *site {
+			s.stop(s.names()...)
+			c := s.clone(diskCopy)
+			for _, m := range c.nodes {
+				s.must(m.disk.Cut("/data/objects.json", 10))
+			}
+			return c
+		},
+		"disks of nodes that were replaced since": func(s *site) *site {
+			c, old := s.clone(diskCopy), s.names()
+			s.add("new")
+			s.stop(old...)
+			s.mu.Lock()
+			maps.DeleteFunc(s.nodes, func(name string, _ *machine) bool { return name != "new" })
+			s.mu.Unlock()
+			time.Sleep(renewEvery + time.Second)
+			return c
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, size := range []int{1, 3} {
+				withSite(t, size, func(s *site) {
+					c := history(s)
+					c.start(c.names()...)
+					c.add("added")
+					c.expectDoubt()
+					c.stop(c.names()...)
+					c.start(c.names()...)
+					c.expectDoubt()
+					s.start(slices.DeleteFunc(s.names(), func(name string) bool { return s.keeper(name) != nil })...)
+					s.expectOwner(true)
+				})
+			}
+		})
+	}
+}
+
+func TestAnOutageOfTheStoreDoesNotCountAsWatching(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		c := s.clone(diskCopy)
+		c.start("n0")
+		s.store.SetFault(memstore.Failing(objectstore.Unreachable))
+		time.Sleep(10 * time.Minute)
+		s.store.SetFault(nil)
+		c.expectDoubt()
+		s.expectOwner(true)
+	})
+}
+
+func TestTheOriginalNeedsNoOperator(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		withSite(t, size, func(s *site) {
+			all := s.names()
+			s.stop(all...)
+			s.start(all...)
+			s.expectOwner(true)
+
+			s.stop(all...)
+			for _, m := range s.nodes {
+				m.disk, m.location = m.disk.Fork(), diskCopy // a power loss
+			}
+			s.start(all...)
+			time.Sleep(watchTime + 10*time.Second)
+			s.expectOwner(true)
+
+			for _, applied := range []bool{false, true} { // a full store, and lost responses
+				s.store.SetFault(func(_ context.Context, op objectstore.Op, _ string) (objectstore.Cause, bool) {
+					if op == objectstore.OpPut {
+						return objectstore.Full, applied
+					}
+					return "", false
+				})
+				time.Sleep(time.Hour)
+				s.expectOwner(true)
+			}
+			s.store.SetFault(nil)
+			s.nodes["n0"].disk.FailWrites(errors.New("the disk is full"))
+			time.Sleep(time.Hour)
+			s.expectOwner(true)
+		})
+	}
+}
+
+func TestNodesCanMoveOneAtATime(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		for _, name := range s.names() {
+			s.stop(name)
+			s.nodes[name].location = fileCopy
+			s.start(name)
+			s.expectOwner(true)
+		}
+	})
+}
+
+func TestTakeMovesTheOwnershipForGood(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		withSite(t, size, func(s *site) {
+			c := s.clone(fileCopy)
+			s.add("later")
+			c.start(c.names()...)
+			c.must(c.keeper("n0").Take(c.Context()))
+			s.expectDoubt()
+			c.expectOwner(true)
+			if doubt := c.keeper("n0").Doubt(); doubt != "" {
+				s.Errorf("the owner still reports that %s", doubt)
+			}
+		})
+	}
+}
+
+func TestLocateTellsDirectoriesApart(t *testing.T) {
+	locate := func(dir string) Location {
+		l, err := Locate(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}
+	dir := t.TempDir()
+	before := locate(dir)
+	if err := errors.Join(os.WriteFile(dir+"/file", nil, 0o600), os.Rename(dir, dir+"-renamed")); err != nil {
+		t.Fatal(err)
+	}
+	if after, other := locate(dir+"-renamed"), locate(t.TempDir()); after != before || other.Directory == before.Directory {
+		t.Errorf("a directory is %v, then %v, and another one is %v", before, after, other)
+	}
+}
