@@ -16,7 +16,7 @@ import (
 func streamCommands() []*command {
 	return slices.Concat(streamListings(), superStreamCommands(), []*command{
 		listStreamTracking(), listStreamOffsets(), resetOffset(), deleteStreamOffset(), activateStreamConsumer(), giveUpStreamMessages(),
-		finishStreamCopy(),
+		finishStreamCopy(), restoreStreamsCommand(), claimObjectsCommand(),
 	})
 }
 

@@ -61,7 +61,8 @@ func TestTieringIsVisibleThroughAnyNode(t *testing.T) {
 	fillStream(t, cluster.URL(), "s")
 	p.lists("list_queues name message_bytes_local message_bytes_remote", `^s\t\d+\t[1-9]\d{6}$`)
 	p.await("stream_status", func() string { return operator.do(t, "stream_status", "s") }, `local_bytes +│ remote_bytes`)
-	p.serves("GET", report, `"kind":"object_store_not_configured"[^}]*"node":"node2"`)
+	p.serves("GET", report, `"kind":"object_store_not_configured"[^}]*"node":"node2"`, `Its tiered streams include \\"s\\" in virtual host`)
+	operator.do(t, "claim_objects", "--force")
 	p.serves("GET", metrics, `^warren_object_store_state\{state="working"\} 1`, `^warren_tiering_remote_bytes [1-9]`, `^warren_tiering_remote_segments [1-9]`,
 		`^warren_object_store_uploaded_bytes_total [1-9]`, `^warren_object_store_requests_total\{operation="put"\} [1-9]`)
 	p.serves("GET", metrics+"/per-object", `^warren_stream_remote_bytes\{.*queue="s".*\} [1-9]`)

@@ -45,6 +45,8 @@ type Options struct {
 	KeepDefinitions bool
 	// AcceptLoss turns a LossError into warnings.
 	AcceptLoss bool
+	// Verified, if set, is the summary of a backup that the caller has verified. That saves one pass over the file.
+	Verified *backup.Summary
 
 	Warn func(text string)
 	// Progress is called with the current phase and the read offset in the file. It is never called concurrently.
@@ -105,7 +107,10 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	r := &run{Options: opts, node: node, file: file, status: make(map[restore.Name]restore.Status)}
 	r.result.Incomplete, r.result.Failures = []Incomplete{}, []string{}
 	var err error
-	if r.summary, err = backup.Verify(&progressReader{ctx: ctx, file: file, phase: "verifying", report: opts.Progress}); err != nil {
+	if r.summary = opts.Verified; r.summary == nil {
+		r.summary, err = backup.Verify(&progressReader{ctx: ctx, file: file, phase: "verifying", report: opts.Progress})
+	}
+	if err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	p, err := r.plan(ctx)

@@ -1,0 +1,113 @@
+// Package streamimport reads the remote messages of tiered streams from a bucket, without their cluster, and presents each stream as a
+// backup. It only lists and reads objects, and trusts none of them.
+//
+// A backup states its number of messages in advance, so a stream is read twice: Scan finds the intact messages, and Backup reads exactly
+// those again.
+package streamimport
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/objectstore/manifest"
+)
+
+// These limit the memory for the contents of a bucket. A million objects of the default size hold 64 TiB.
+const (
+	maxManifests     = 100_000
+	maxManifestBytes = 256 << 20 // of all manifests together
+	maxObjects       = 4 << 20   // of one stream
+)
+
+// Bucket reads the streams below one prefix.
+type Bucket struct{ Store objectstore.Store }
+
+// Manifests reads the manifests of one cluster, or of all if cluster is "". An invalid manifest is an entry with an error.
+func (b Bucket) Manifests(ctx context.Context, cluster string) (entries []manifest.Entry, err error) {
+	prefix := ""
+	if cluster != "" {
+		prefix = manifest.ClusterPrefix(cluster)
+	}
+	for o, err := range b.Store.List(ctx, prefix) {
+		if err != nil {
+			return nil, err
+		}
+		if l, ok := manifest.ParseKey(o.Key); ok {
+			entries = append(entries, manifest.Entry{Location: l, Written: o.Modified})
+		}
+		if len(entries) > maxManifests {
+			return nil, fmt.Errorf("%s has more than %d manifests", b.Store.URL(), maxManifests)
+		}
+	}
+	size := 0
+	for i := range entries {
+		e := &entries[i]
+		content, _, err := objectstore.Read(ctx, b.Store, e.Key(), manifest.MaxBytes+1)
+		if isOutage(ctx, err) {
+			return nil, err
+		}
+		if size += len(content); size > maxManifestBytes {
+			return nil, fmt.Errorf("the manifests in %s are larger than %d bytes", b.Store.URL(), maxManifestBytes)
+		}
+		if e.Err = err; err == nil {
+			e.Manifest, e.Err = manifest.Decode(content)
+		}
+	}
+	return entries, nil
+}
+
+// isOutage reports whether a failure concerns more than the object that was requested.
+func isOutage(ctx context.Context, err error) bool {
+	cause := objectstore.CauseOf(err)
+	return err != nil && (ctx.Err() != nil || cause == objectstore.Unreachable || cause == objectstore.Slow || cause == objectstore.NoBucket)
+}
+
+// object is a listed object of a stream.
+type object struct {
+	streamfile.ID
+	uploader string
+	size     int64 // as listed
+	written  time.Time
+}
+
+func (o *object) key() string { return o.ObjectKey(o.uploader) }
+
+// objects lists the objects that have messages of the stream. Those before its start are left over from retention.
+func (b Bucket) objects(ctx context.Context, e *manifest.Entry) (list []*object, err error) {
+	for _, uploader := range slices.Concat([]string{e.Cluster}, e.FormerClusters) {
+		for o, err := range b.Store.List(ctx, streamfile.StreamPrefix(uploader, e.Group, e.Stream)) {
+			if err != nil {
+				return nil, err
+			}
+			id, ok := streamfile.ParseObjectKey(uploader, o.Key)
+			if ok && 0 < id.First && id.First <= id.Last && e.First <= id.Last && id.Last <= manifest.MaxSeq {
+				list = append(list, &object{id, uploader, o.Size, o.Modified})
+			}
+			if len(list) > maxObjects {
+				return nil, fmt.Errorf("the stream has more than %d objects", maxObjects)
+			}
+		}
+	}
+	return list, nil
+}
+
+// disjoint returns objects that share no offset, in ascending order, and the keys of the others. The newer object wins, because objects
+// overlap only if a salvage has replaced one with its intact parts, or if the cluster has gone back to an earlier state and continued.
+func disjoint(list []*object) (chosen []*object, superseded []string) {
+	slices.SortStableFunc(list, func(x, y *object) int { return cmp.Or(y.written.Compare(x.written), cmp.Compare(y.First, x.First)) })
+	for _, o := range list { // chosen is descending, so that the usual insertion is at its end
+		at, _ := slices.BinarySearchFunc(chosen, o.Last, func(c *object, last uint64) int { return cmp.Compare(last, c.First) })
+		if at == len(chosen) || chosen[at].Last < o.First {
+			chosen = slices.Insert(chosen, at, o)
+		} else if chosen[at].ID != o.ID {
+			superseded = append(superseded, o.key())
+		}
+	}
+	slices.Reverse(chosen)
+	return chosen, superseded
+}

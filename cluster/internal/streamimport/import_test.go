@@ -1,0 +1,234 @@
+package streamimport
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/log/memfs"
+	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/objectstore/manifest"
+	"github.com/warrenmq/warren/internal/objectstore/memstore"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// rig is a stream in a bucket. Each message's body begins with its sequence number, which is also its time.
+type rig struct {
+	testing.TB
+	store     *memstore.Store
+	entry     manifest.Entry
+	bodyBytes int
+}
+
+func newRig(t testing.TB, last uint64, objects int) *rig {
+	return &rig{TB: t, store: new(memstore.Store), bodyBytes: 10 << 10, entry: manifest.Entry{
+		Location: manifest.Location{Cluster: "cluster", Group: 1, Stream: 7},
+		Manifest: manifest.Manifest{VHost: "/", Name: "s", First: 1, Last: last, Objects: objects, FormerClusters: []string{"former"}},
+	}}
+}
+
+// upload returns the object's key.
+func (r *rig) upload(uploader string, first, last uint64, chunked bool) string {
+	disk, err := streamfile.Open(memfs.New(1), "streams", streamfile.Config{})
+	must(r, err)
+	w, err := disk.CreateFor(1, &queue.Segment{Queue: 7, First: first, Chunked: chunked})
+	must(r, err)
+	body := make([]byte, r.bodyBytes)
+	for seq := first; seq <= last; seq++ {
+		binary.BigEndian.PutUint64(body, seq)
+		var b queue.Builder
+		b.Add([]queue.ID{7}, &queue.Message{Body: body, TTL: queue.NoTTL})
+		data, err := queue.EncodedMessage(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, 1), 0)
+		must(r, err)
+		must(r, w.Append(&queue.StreamChunk{First: seq, Count: 1, At: int64(seq), Data: data}))
+	}
+	segment, err := w.Finish()
+	must(r, errors.Join(err, w.Close()))
+	id := streamfile.IDOf(1, &segment)
+	content := make([]byte, id.Size)
+	must(r, disk.ReadRaw(id, content, 0))
+	r.store.SetContent(id.ObjectKey(uploader), content)
+	return id.ObjectKey(uploader)
+}
+
+func (r *rig) flip(key string, at int) {
+	content := r.store.Content(key)
+	content[at] ^= 1
+	r.store.SetContent(key, content)
+}
+
+func (r *rig) scan() *Stream {
+	r.Helper()
+	s, err := Bucket{r.store}.Scan(context.Background(), r.entry, func(int64, int64) {})
+	must(r, err)
+	return s
+}
+
+// offsets reads a stream's backup, and checks it against its summary.
+func (r *rig) offsets(s *Stream) (offsets []uint64, err error) {
+	file, summary := s.Backup(context.Background(), []byte("{}"))
+	defer file.Close()
+	reader, err := backup.NewReader(file)
+	for err == nil {
+		var record backup.Record
+		record, err = reader.Next()
+		if m, ok := record.(*backup.Message); ok {
+			if binary.BigEndian.Uint64(m.Body) != m.Seq || m.Enqueued.UnixNano() != int64(m.Seq) {
+				r.Errorf("message %d has another body, or the time %v", m.Seq, m.Enqueued)
+			}
+			offsets = append(offsets, m.Seq-1)
+		}
+	}
+	if err != io.EOF {
+		return offsets, err
+	}
+	if reader.Totals() != summary.Totals {
+		r.Errorf("the backup has %+v, and its summary %+v", reader.Totals(), summary.Totals)
+	}
+	return offsets, nil
+}
+
+// expect checks the gaps, and that the backup has every other offset of the given ranges.
+func (r *rig) expect(s *Stream, gaps string, ranges ...[2]uint64) {
+	r.Helper()
+	var want []uint64
+	for _, span := range ranges {
+		for offset := span[0]; offset <= span[1]; offset++ {
+			if !slices.ContainsFunc(s.Report.Gaps, func(g manifest.Gap) bool { return g.FirstOffset <= offset && offset <= g.LastOffset }) {
+				want = append(want, offset)
+			}
+		}
+	}
+	var reported []string
+	for _, g := range s.Report.Gaps {
+		reported = append(reported, fmt.Sprintf("%s %d-%d", g.Cause, g.FirstOffset, g.LastOffset))
+	}
+	got, err := r.offsets(s)
+	if err != nil || !slices.Equal(got, want) || (gaps != "any" && fmt.Sprint(reported) != gaps) {
+		r.Errorf("got the offsets %v with the gaps %v (error: %v), want %v with %s", got, reported, err, want, gaps)
+	}
+	if n := r.store.Requests(objectstore.OpPut) + r.store.Requests(objectstore.OpDelete); n > 0 {
+		r.Errorf("%d requests have changed the bucket", n)
+	}
+}
+
+func TestGapsAreReportedExactly(t *testing.T) {
+	r := newRig(t, 80, 8)
+	r.upload("former", 11, 20, false)
+	r.flip(r.upload("cluster", 21, 30, true), 45<<10)  // one chunk, and the rest of its block
+	r.flip(r.upload("cluster", 31, 40, false), 45<<10) // one block
+	r.flip(r.upload("cluster", 41, 50, true), 10)      // the header
+	cut := r.upload("cluster", 61, 65, true)
+	r.store.SetContent(cut, r.store.Content(cut)[:100])
+	r.upload("cluster", 66, 70, true)
+	r.expect(r.scan(), "[missing 0-9 corrupt 24-25 corrupt 33-35 corrupt 40-49 missing 50-59 corrupt 60-64 missing 70-79]", [2]uint64{0, 79})
+}
+
+func TestOnlyTheStreamsOwnMessagesAreImported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, epochSeqs+5, 3)
+		r.entry.First = 13
+		r.upload("cluster", 1, 10, true) // awaits its deletion
+		r.upload("former", 11, 20, true)
+		r.upload("cluster", 11, 20, true)
+		abandoned := r.upload("cluster", 21, 35, true)
+		time.Sleep(time.Second)
+		r.upload("cluster", 21, 30, true)
+		r.upload("cluster", epochSeqs+1, epochSeqs+5, true)
+		r.upload("cluster", epochSeqs+6, epochSeqs+8, true) // newer than the manifest
+		s := r.scan()
+		r.expect(s, "[]", [2]uint64{12, 29}, [2]uint64{epochSeqs, epochSeqs + 7})
+		if !slices.Equal(s.Report.Superseded, []string{abandoned}) {
+			t.Errorf("the superseded objects are %q", s.Report.Superseded)
+		}
+	})
+}
+
+// A restore continues by position, so a backup must have the messages of its scan or fail, and other messages need another ID.
+func TestABackupNeverDiffersFromItsScan(t *testing.T) {
+	r := newRig(t, 10, 1)
+	key := r.upload("cluster", 1, 10, true)
+	id := func(s *Stream) [16]byte {
+		_, summary := s.Backup(t.Context(), nil)
+		return summary.Header.ID
+	}
+	intact := r.scan()
+	r.flip(key, 45<<10)
+	if got, err := r.offsets(intact); !errors.Is(err, streamfile.ErrCorrupt) || len(got) > 4 {
+		t.Errorf("after the damage, the backup has the offsets %v, and the error is %v", got, err)
+	}
+	damaged := r.scan()
+	r.flip(key, 45<<10)
+	r.expect(damaged, "[corrupt 4-5]", [2]uint64{0, 9})
+	if id(intact) == id(damaged) || id(intact) != id(r.scan()) {
+		t.Error("the ID does not follow the messages")
+	}
+}
+
+func TestAFailingStoreIsNotAGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 10, 1)
+		r.upload("cluster", 1, 10, true)
+		for _, cause := range []objectstore.Cause{objectstore.Unreachable, objectstore.Denied} {
+			r.store.SetFault(memstore.Failing(cause, objectstore.OpGet))
+			if _, err := (Bucket{r.store}).Scan(t.Context(), r.entry, func(int64, int64) {}); objectstore.CauseOf(err) != cause {
+				t.Errorf("the scan returned %v, want %s", err, cause)
+			}
+		}
+		requests := 0
+		r.store.SetFault(func(_ context.Context, op objectstore.Op, _ string) (objectstore.Cause, bool) {
+			if requests++; op == objectstore.OpGet && requests%2 == 0 {
+				return objectstore.Unreachable, false
+			}
+			return "", false
+		})
+		r.expect(r.scan(), "[]", [2]uint64{0, 9})
+	})
+}
+
+func TestACorruptManifestHidesNoOther(t *testing.T) {
+	r := newRig(t, 10, 1)
+	content, err := r.entry.Encode()
+	must(t, err)
+	r.store.SetContent(r.entry.Key(), content)
+	r.store.SetContent(manifest.Location{Cluster: "other", Group: 1, Stream: 7}.Key(), content[1:])
+	all, err := Bucket{r.store}.Manifests(t.Context(), "")
+	if err != nil || len(all) != 2 || all[0].Name != "s" || all[1].Err == nil {
+		t.Errorf("the manifests are %+v (error: %v)", all, err)
+	}
+	if one, err := (Bucket{r.store}).Manifests(t.Context(), "cluster"); err != nil || len(one) != 1 {
+		t.Errorf("one cluster's manifests are %+v (error: %v)", one, err)
+	}
+}
+
+// Whatever an object contains, each offset is either restored intact or reported.
+func FuzzObject(f *testing.F) {
+	seeds := newRig(f, 5, 1)
+	seeds.bodyBytes = 8
+	keys := map[bool]string{false: seeds.upload("cluster", 1, 5, false), true: seeds.upload("cluster", 1, 5, true)}
+	for chunked, key := range keys {
+		f.Add(chunked, seeds.store.Content(key))
+		seeds.flip(key, 150)
+		f.Add(chunked, seeds.store.Content(key))
+	}
+	f.Fuzz(func(t *testing.T, chunked bool, content []byte) {
+		r := newRig(t, 5, 1)
+		r.store.SetContent(keys[chunked], content)
+		r.expect(r.scan(), "any", [2]uint64{0, 4})
+	})
+}

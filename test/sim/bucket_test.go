@@ -1,0 +1,203 @@
+//go:build system
+
+package sim
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/capture"
+	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/cmd/restore"
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/objectstore/manifest"
+)
+
+// restartAfter kills machines, changes their disks, and starts them again.
+func (c tieredCluster) restartAfter(change func(*disk), machines ...*Machine) {
+	c.t.Helper()
+	for _, m := range machines {
+		m.Kill()
+		change(m.disk)
+	}
+	for _, m := range machines {
+		m.Start()
+	}
+	if !c.awaitConverged() {
+		c.t.FailNow()
+	}
+}
+
+func (s *objectStore) keysWith(part string) []string {
+	return slices.DeleteFunc(s.Keys(), func(key string) bool { return !strings.Contains(key, part) })
+}
+
+// observe calls f for each request, one call at a time.
+func (s *objectStore) observe(f func(op objectstore.Op, key string)) {
+	var mu sync.Mutex
+	s.SetFault(func(ctx context.Context, op objectstore.Op, key string) (objectstore.Cause, bool) {
+		mu.Lock()
+		f(op, key)
+		mu.Unlock()
+		return s.serve(ctx, op, key)
+	})
+}
+
+func (c tieredCluster) awaitNoManifest() {
+	c.Await(time.Minute, "the manifest is deleted", func() bool { return len(c.objects.keysWith("/manifests/")) == 0 })
+}
+
+func TestACopyOfAClusterChangesNoObjectUntilItClaimsThem(t *testing.T) {
+	for name, makeCopy := range map[string]func(tieredCluster, *disk){
+		"files": func(_ tieredCluster, d *disk) { d.fileCopies++ },
+		"disks": func(c tieredCluster, d *disk) {
+			d.mounts++
+			for _, key := range c.objects.keysWith(d.incarnation) {
+				time.AfterFunc(25*time.Second, func() { c.objects.SetContent(key, []byte("the original's next token")) })
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTieredStream(t, func(c tieredCluster) {
+				segments := c.mustOffload()
+				c.restartAfter(func(d *disk) { makeCopy(c, d) }, c.Machines...)
+				c.objects.observe(func(op objectstore.Op, key string) {
+					if op == objectstore.OpPut || op == objectstore.OpDelete {
+						c.t.Errorf("the copy sent a %s for %s", op, key)
+					}
+				})
+				c.publish(tieredMessages+1, tieredMessages+20)
+				c.expectReplay(c.Machines[1], joined(1, tieredMessages+20))
+				c.setLimit("max-length-bytes", tieredLocal)
+				c.awaitReport(c.Machines[2], "/api/warren/stuck", health.ObjectsNotOwned)
+				c.change(c.Machines[0], http.MethodDelete, "/api/queues/%2F/s", "")
+				time.Sleep(2 * time.Minute)
+				c.awaitReport(c.Machines[2], "/api/warren/stuck", "warrenctl claim_objects --force")
+				c.expectObjects(segments, "after the copy has deleted the stream")
+
+				c.objects.SetFault(c.objects.serve)
+				mustCall(c.t, c.Machines[1], http.MethodPost, "/api/warren/object-store/claim", "", http.StatusNoContent, nil)
+				c.awaitNoObjects("")
+				c.awaitNoManifest()
+				c.awaitHealthy()
+			})
+		})
+	}
+}
+
+func TestAMovedClusterFreesTheBucketWithoutAnOperator(t *testing.T) {
+	withTieredStream(t, func(c tieredCluster) {
+		for _, m := range c.Machines {
+			c.restartAfter(func(d *disk) { d.fileCopies++ }, m)
+			time.Sleep(5 * time.Second)
+		}
+		c.restartAfter(func(d *disk) { d.mounts++ }, c.Machines...)
+		c.deleteStream()
+		c.awaitNoManifest()
+		c.awaitHealthy()
+	})
+}
+
+// brokenFile is a backup whose transfer fails after some bytes.
+type brokenFile struct {
+	io.Reader
+	io.Seeker
+}
+
+func TestANewClusterRestoresAStreamFromTheBucketAlone(t *testing.T) {
+	withTieredStream(t, func(lost tieredCluster) {
+		t, segments := lost.t, lost.mustOffload()
+		lost.objects.SetContent(lost.objects.keysWith("/manifests/")[0], nil) // as after an upgrade
+		lost.restartAfter(func(*disk) {}, lost.Machines...)
+		time.Sleep(20 * time.Second)
+		lost.objects.observe(func(op objectstore.Op, key string) {
+			if op == objectstore.OpPut && strings.Contains(key, "/manifests/") {
+				t.Errorf("%s was written again, although nothing has changed", key)
+			}
+		})
+		lost.restartAfter(func(*disk) {}, lost.Machines...)
+		time.Sleep(20 * time.Second)
+		lost.objects.SetFault(lost.objects.serve)
+		for _, m := range lost.Machines {
+			m.Kill()
+		}
+		gone, last := segments[1], segments[len(segments)-1].Last
+		lost.objects.SetContent(gone.key(), nil)
+
+		c := tieredCluster{NewCluster(t, *seed+1, 1), t}
+		defer c.finish(t)
+		withObjectStore(lost.objects)(c.Cluster)
+		c.Start()
+		if !c.AwaitReady(time.Minute) {
+			return
+		}
+		m := c.Machines[0]
+		bucket := capture.FromBucket(storeClient{c.objects, m.running()})
+		entries, err := bucket.Manifests(t.Context(), "")
+		if err != nil || len(entries) != 1 || entries[0].Name != "s" || entries[0].Last != last || *entries[0].Settings.LocalMaxBytes != tieredLocal {
+			t.Fatalf("the manifests are %+v (error: %v)", entries, err)
+		}
+		for _, interrupted := range []bool{true, false, false} {
+			s, err := bucket.Scan(t.Context(), entries[0], func(int64, int64) {})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if want := []manifest.Gap{{FirstOffset: gone.First - 1, LastOffset: gone.Last - 1, Cause: manifest.Missing}}; !slices.Equal(s.Report.Gaps, want) {
+				t.Errorf("the gaps are %v, want %v", s.Report.Gaps, want)
+			}
+			file, summary := s.Backup(t.Context(), []byte(`{"queues":[{"vhost":"/","name":"s","durable":true,"arguments":{"x-queue-type":"stream"}}]}`))
+			var from io.ReadSeeker = file
+			if interrupted {
+				from = brokenFile{io.MultiReader(io.LimitReader(file, 500), iotest.ErrReader(errors.New("interrupted"))), file}
+			}
+			opts := restore.Options{Verified: summary, KeepDefinitions: true, Warn: func(string) {}, Progress: func(string, int64) {}}
+			result, err := restore.Run(t.Context(), restoreNode{m: m}, from, opts)
+			if err = errors.Join(err, file.Close()); (err != nil) != interrupted {
+				t.Fatalf("restore: %v: %+v", err, result)
+			}
+		}
+		c.expectReplay(m, joined(1, int(gone.First)-1)+" "+joined(int(gone.Last)+1, int(last)))
+		k := readStream(c.Cluster, "by offset", m, int64(last-1), 10)
+		defer k.Abort()
+		expectDelivered(k, "from the last offset", joined(int(last), int(last)))
+		c.deleteStream()
+		lost.expectObjects(segments[2:], "after the restored stream was deleted")
+	})
+}
+
+// Each object takes 20 s, and no leader lasts for a whole pass.
+func TestTheScrubFindsAFlippedBitAcrossRestarts(t *testing.T) {
+	withTieredStream(t, func(c tieredCluster) {
+		segments := c.mustOffload()
+		damaged := segments[len(segments)-1]
+		intact, flipped := c.objects.Content(damaged.key()), c.objects.Content(damaged.key())
+		flipped[120] ^= 1 // in the first message, which a salvage cannot rebuild
+		c.objects.SetContent(damaged.key(), flipped)
+		found := func() bool {
+			return strings.Contains(c.Machines[2].request(http.MethodGet, "/api/warren/stuck", "").Body.String(), damaged.file())
+		}
+		restarts := 0
+		for ; !found() && restarts < 2*len(segments); restarts++ {
+			c.restartAfter(func(*disk) {}, c.Machines...)
+			time.Sleep(15 * time.Second)
+		}
+		if !found() || restarts < 2 {
+			c.t.Fatalf("after %d restarts, the damage is found: %t", restarts, found())
+		}
+		c.awaitReport(c.Machines[1], "/api/warren/stuck", "found 1 object missing, corrupt or unreadable")
+		c.objects.SetContent(damaged.key(), intact)
+		c.awaitHealthy()
+		c.expectReplay(c.Machines[1], joined(1, tieredMessages))
+	}, func(cfg *node.Config) {
+		cfg.ObjectStore.ScrubInterval, cfg.ObjectStore.ScrubRate = 30*time.Second, (256<<10)/20
+	})
+}
