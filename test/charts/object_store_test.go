@@ -21,6 +21,11 @@ func TestObjectStoreValuesReachTheNodes(t *testing.T) {
 			values: `objectStore: {url: "s3://bucket", instanceCredentials: true}`,
 			env:    "WARREN_OBJECT_STORE=s3://bucket WARREN_OBJECT_STORE_INSTANCE_CREDENTIALS=true",
 		},
+		{
+			values: `objectStore: {url: "s3://b", addressing: virtual, encryption: "aws:kms", kmsKeyId: key, scrubRate: "0", scrubInterval: 30d}`,
+			env: "WARREN_OBJECT_STORE=s3://b WARREN_OBJECT_STORE_ADDRESSING=virtual WARREN_OBJECT_STORE_ENCRYPTION=aws:kms " +
+				"WARREN_OBJECT_STORE_KMS_KEY_ID=key WARREN_OBJECT_STORE_SCRUB_RATE=0 WARREN_OBJECT_STORE_SCRUB_INTERVAL=30d",
+		},
 	} {
 		var env []string
 		var account string
@@ -50,6 +55,7 @@ func TestInvalidObjectStoreValuesAreRejected(t *testing.T) {
 	for values, want := range map[string]string{
 		`objectStore: {existingSecret: keys}`:                                   "without objectStore.url",
 		`objectStore: {endpoint: "https://store"}`:                              "without objectStore.url",
+		`objectStore: {url: "s3://bucket", addressing: host}`:                   "addressing",
 		`objectStore: {url: bucket}`:                                            "url",
 		`objectStore: {url: "s3://id:secret@bucket"}`:                           "url",
 		`objectStore: {url: "s3://bucket", endpoint: "store:9000"}`:             "endpoint",

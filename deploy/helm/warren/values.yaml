@@ -53,6 +53,11 @@ objectStore:
   # To use an IAM role instead, leave it empty and set serviceAccountName.
   existingSecret: ""
   instanceCredentials: false # use the role of the EC2 instance if there are no other credentials
+  addressing: "" # virtual, path or auto: where requests name the bucket; if empty, auto
+  encryption: "" # AES256, aws:kms or aws:kms:dsse; if empty, the bucket's default
+  kmsKeyId: "" # ID or ARN of the key for an encryption with KMS
+  scrubRate: "" # bytes per second that a node reads to verify objects, such as 4MiB; "0" disables that; if empty, 1MiB
+  scrubInterval: "" # time between two verifications of all objects, such as 30d; if empty, 7d
 
 # Protocols besides AMQP 0-9-1. Each one adds its port to the pods, the Services and the NetworkPolicy, and its TLS port if tls is set.
 # STOMP and MQTT are also served over WebSocket on the management port, at /ws/stomp and /ws/mqtt.

@@ -142,6 +142,21 @@ spec:
             {{- if get $store "instanceCredentials" }}
             - {name: WARREN_OBJECT_STORE_INSTANCE_CREDENTIALS, value: "true"}
             {{- end }}
+            {{- with get $store "addressing" }}
+            - {name: WARREN_OBJECT_STORE_ADDRESSING, value: {{ . | quote }}}
+            {{- end }}
+            {{- with get $store "encryption" }}
+            - {name: WARREN_OBJECT_STORE_ENCRYPTION, value: {{ . | quote }}}
+            {{- end }}
+            {{- with get $store "kmsKeyId" }}
+            - {name: WARREN_OBJECT_STORE_KMS_KEY_ID, value: {{ . | quote }}}
+            {{- end }}
+            {{- with get $store "scrubRate" }}
+            - {name: WARREN_OBJECT_STORE_SCRUB_RATE, value: {{ . | quote }}}
+            {{- end }}
+            {{- with get $store "scrubInterval" }}
+            - {name: WARREN_OBJECT_STORE_SCRUB_INTERVAL, value: {{ . | quote }}}
+            {{- end }}
             {{- with get $store "existingSecret" }}
             - name: AWS_ACCESS_KEY_ID
               valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: AWS_ACCESS_KEY_ID}}
