@@ -303,6 +303,15 @@ func (s *backupAPI) writeRecords(ctx context.Context, w *backup.Writer, b *start
 // writeMQTTState writes the persistent sessions and the retained messages of a virtual host. If onlyQueue is set, it
 // writes only the session that owns that queue.
 func writeMQTTState(ctx context.Context, w *backup.Writer, store mqttstate.Store, progress *backupProgress, vhost, onlyQueue string, now func() time.Time) error {
+	selected := func(s *backup.Session) bool { return onlyQueue == "" || onlyQueue == mqttstate.QueueName(s.ClientID) }
+	if err := writeSessions(w, store, progress, vhost, selected); err != nil || onlyQueue != "" {
+		return err
+	}
+	return writeRetained(ctx, w, store, vhost, now, func(*mqttstate.Retained) bool { return true })
+}
+
+// writeSessions writes the selected persistent sessions of a virtual host.
+func writeSessions(w *backup.Writer, store mqttstate.Store, progress *backupProgress, vhost string, selected func(*backup.Session) bool) error {
 	for from, more := (mqttstate.Key{VHost: vhost}), true; more; {
 		var sessions []*backup.Session
 		store.Read(func(state *mqttstate.State) {
@@ -319,7 +328,7 @@ func writeMQTTState(ctx context.Context, w *backup.Writer, store mqttstate.Store
 			}
 		})
 		for _, s := range sessions {
-			if s.Expiry == 0 || (onlyQueue != "" && onlyQueue != mqttstate.QueueName(s.ClientID)) {
+			if s.Expiry == 0 || !selected(s) {
 				continue
 			}
 			if err := w.Write(s); err != nil {
@@ -327,10 +336,7 @@ func writeMQTTState(ctx context.Context, w *backup.Writer, store mqttstate.Store
 			}
 		}
 	}
-	if onlyQueue != "" {
-		return nil
-	}
-	return writeRetained(ctx, w, store, vhost, now, func(*mqttstate.Retained) bool { return true })
+	return nil
 }
 
 // writeRetained writes the selected retained messages of a virtual host.

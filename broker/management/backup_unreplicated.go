@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
@@ -42,16 +43,48 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 	case b.recoveryPoint.IsZero():
 		b.header.Definitions = standby.MarkWholeQueues(text)
 	}
+	if c, known := b.capture.(standby.OriginCapture); known {
+		origin := c.Origin()
+		if b.header.ID = origin.BackupID; origin.NeverServed {
+			b.backupContents, b.header.Definitions = backupContents{}, standby.MarkUnreplicated([]byte("{}"))
+		}
+	}
 	b.header.EstimatedMessages, b.header.EstimatedBytes = b.capture.Size()
 	return b, nil
 }
 
-// writeUnreplicated writes the recent retained messages, and the queues that have unreplicated messages. It leaves out the state that the
-// new primary has advanced on its own: sessions, checkpoints, deduplication windows and stored offsets.
+// writeUnreplicated writes the recent retained messages, the queues that have unreplicated messages, and the MQTT sessions that read those
+// queues. It leaves out the state that the new primary has advanced on its own: MQTT flows, checkpoints, deduplication windows and stored
+// offsets.
 func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *startedBackup, scope backupScope) error {
+	written, flags := make(map[mqttstate.QueueRef]bool), false
+	err := b.capture.Read(b.queues, func(r backup.Record) error {
+		switch r := r.(type) {
+		case *backup.Queue:
+			if r.DeduplicationRecords = 0; r.Messages() > 0 {
+				written[mqttstate.QueueRef{VHost: r.VHost, Name: r.Name}], flags = true, r.Kind == backup.KindQueue
+				return w.Write(r)
+			}
+		case *backup.Message:
+			// A restore flags these messages too, but not if the new primary runs release 0.4.0.
+			r.Delivered = r.Delivered || (flags && r.State == backup.Queued)
+			return w.Write(r)
+		}
+		return nil
+	})
+	if err != nil || s.mqttStore == nil {
+		return err
+	}
 	for _, vhost := range b.vhosts {
-		if s.mqttStore == nil || scope.queue != "" {
-			break
+		has := func(name string) bool { return written[mqttstate.QueueRef{VHost: vhost, Name: name}] }
+		if err := writeSessions(w, s.mqttStore, &b.progress, vhost, func(session *backup.Session) bool {
+			return has(mqttstate.QueueName(session.ClientID)) ||
+				slices.ContainsFunc(session.Shares, func(s mqttstate.Share) bool { return has(mqttstate.ShareQueueName(s.Name, s.Filter)) })
+		}); err != nil {
+			return err
+		}
+		if scope.queue != "" {
+			continue
 		}
 		if err := writeRetained(ctx, w, s.mqttStore, vhost, s.now, func(r *mqttstate.Retained) bool {
 			return r.Stored.After(b.recoveryPoint.Add(-clockMargin))
@@ -59,15 +92,5 @@ func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *
 			return err
 		}
 	}
-	return b.capture.Read(b.queues, func(r backup.Record) error {
-		switch r := r.(type) {
-		case *backup.Queue:
-			if r.DeduplicationRecords = 0; r.Messages() > 0 {
-				return w.Write(r)
-			}
-		case *backup.Message:
-			return w.Write(r)
-		}
-		return nil
-	})
+	return nil
 }

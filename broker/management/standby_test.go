@@ -52,6 +52,15 @@ func (f *fakeStandby) Promote(ctx context.Context, _ standby.PromoteRequest) (st
 	return f.Status(ctx)
 }
 
+func (f *fakeStandby) Failback(ctx context.Context, _ standby.FailbackRequest, _ string) (standby.Failback, error) {
+	status, err := f.Status(ctx)
+	return standby.Failback{Status: status, Losses: []string{}, Differences: []string{}, Warnings: []string{}}, err
+}
+
+func (f *fakeStandby) SuspendMaxLag(ctx context.Context, _ bool) (standby.Status, error) {
+	return f.Status(ctx)
+}
+
 func (f *fakeStandby) Serve(ctx context.Context, _ string, request io.Reader, response standby.Response) error {
 	if _, err := io.ReadAll(request); err != nil || f.serve == nil {
 		return err
@@ -81,7 +90,7 @@ func TestStandbyTagGrantsOnlyTheLink(t *testing.T) {
 			t.Errorf("%s %s: %d %s, want %d", e.Method, e.Pattern, code, body, want)
 		}
 	}
-	if code, body := w.call("peer", http.MethodPost, "/api/login?username=peer", "username=peer&password=p"); code < 400 || links != 4 {
+	if code, body := w.call("peer", http.MethodPost, "/api/login?username=peer", "username=peer&password=p"); code < 400 || links != 5 {
 		t.Errorf("login: %d %s; %d link routes", code, body, links)
 	}
 }

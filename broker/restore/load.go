@@ -104,6 +104,7 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 	if b.builder, err = queue.NewRestoreBuilder(first); err != nil {
 		return status, err
 	}
+	b.flags = appending && section.Kind == backup.KindQueue
 	if b.toStream = appending && want.NextSeq != 0; b.toStream {
 		b.builder.AppendToStream()
 	}
@@ -176,13 +177,16 @@ func limitWarning(s queue.Settings, messages, bytes uint64) string {
 
 // batcher reads one queue's records from a backup and encodes them as batches of restore commands.
 type batcher struct {
-	reader    *backup.Reader
-	builder   *queue.RestoreBuilder
-	skip      uint64 // number of records to skip because the queue already has them
-	left      uint64 // unread messages
-	records   uint64 // unread deduplication records
-	done      bool
-	toStream  bool // the messages are appended to a stream that is in use
+	reader   *backup.Reader
+	builder  *queue.RestoreBuilder
+	skip     uint64 // number of records to skip because the queue already has them
+	left     uint64 // unread messages
+	records  uint64 // unread deduplication records
+	done     bool
+	toStream bool // the messages are appended to a stream that is in use
+	// flags marks the messages as redelivered. An unreplicated message can repeat a copied one, for example if that one fell due or was
+	// dead-lettered in the old primary.
+	flags     bool
 	windows   windowMapper
 	session   queue.ID  // queue ID; set only for an MQTT session's queue
 	converter Converter // set only for an MQTT session's queue
@@ -212,6 +216,7 @@ func (b *batcher) next() ([]byte, error) {
 		if b.toStream { // retention and subscriptions by time rely on ascending timestamps
 			m.Enqueued = now
 		}
+		m.Delivered = m.Delivered || b.flags
 		switch {
 		case b.skip >= n:
 			b.skip -= n

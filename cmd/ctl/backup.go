@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -45,7 +46,8 @@ func backupCommand() *command {
 			"These options limit only the messages: a backup always has all definitions, including password hashes.\n\n" +
 			"Queues that are not replicated are left out, with a warning.\n\n" + objectHelp + "\n\n" +
 			"After a standby was promoted by force, run the command with --unreplicated on the fenced old primary. " +
-			"It asks the new primary which messages it had received, and saves the others. restore appends them to the new primary's queues.",
+			"It asks the new primary which messages it had received, and saves the others. restore appends them to the new primary's queues. " +
+			"failback does both without a file.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&verify, "verify", false, "check an existing backup (- for standard input) and list its contents, without contacting a node")
 			f.BoolVar(&force, "force", false, "replace an existing file or object")
@@ -148,6 +150,9 @@ func saveBackupFile(c *call, request, path string, force bool) (*backup.Summary,
 // downloadBackup streams a backup from the node to w, and verifies the backup during the copy.
 func downloadBackup(c *call, request string, w io.Writer) (*backup.Summary, error) {
 	body, err := c.node.Download(c.ctx, request)
+	if plain := withoutParameter(request, "allow_incomplete"); plain != request && refusedWith(err, http.StatusBadRequest) != nil {
+		body, err = c.node.Download(c.ctx, plain) // release 0.4.0 refuses the parameter, and backs up any standby without it
+	}
 	if r, ok := errors.AsType[*control.Refusal](err); ok && isMissing(err) {
 		if hasCode(err, errcode.ObjectNotFound) { // the path has no object, so an older node means the route
 			return nil, &failure{code: exitUnavailable, text: "This node does not support backups. Upgrade it first."}
@@ -186,6 +191,17 @@ func downloadBackup(c *call, request string, w io.Writer) (*backup.Summary, erro
 		c.out.warn(fmt.Sprintf("left out %d more queues; backup --verify lists them", more))
 	}
 	return s, nil
+}
+
+// withoutParameter removes a parameter from the query of a path.
+func withoutParameter(request, name string) string {
+	path, text, _ := strings.Cut(request, "?")
+	query, err := url.ParseQuery(text)
+	if err != nil || !query.Has(name) {
+		return request
+	}
+	query.Del(name)
+	return strings.TrimSuffix(path+"?"+query.Encode(), "?")
 }
 
 // verifyBackupFile verifies object, or path if object is nil.

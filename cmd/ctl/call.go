@@ -21,6 +21,7 @@ type call struct {
 	command *command
 	changed func(flag string) bool // reports whether a flag was given
 	ctx     context.Context
+	untimed context.Context // like ctx, but --timeout does not end it
 
 	node nodeAPI
 	out  printer
@@ -29,7 +30,7 @@ type call struct {
 // newCall returns a call that has no client for its node yet.
 func (t *Tool) newCall(ctx context.Context, cmd *command, changed func(flag string) bool) *call {
 	return &call{
-		options: &t.options, tool: t, command: cmd, changed: changed, ctx: ctx,
+		options: &t.options, tool: t, command: cmd, changed: changed, ctx: ctx, untimed: ctx,
 		node: nodeAPI{ctx: ctx}, out: printer{style: &t.style, stdout: t.Out, stderr: t.Err, format: cmd.format},
 	}
 }
@@ -63,7 +64,7 @@ func (c *call) printValue(text string) error {
 // wouldDo prints the result of a dry run. The given fields are added to JSON output.
 //
 // Dry runs need no support from the node, so they work with any version. The tool computes the result from GET requests, and
-// control.Client.Dry suppresses all other requests. The exceptions are restore and switchover, whose checks are POST requests.
+// control.Client.Dry suppresses all other requests. The exceptions are restore, switchover and failback, whose checks are POST requests.
 func (c *call) wouldDo(text string, fields row) error {
 	result := row{"result": "ok", "dry_run": true, "message": "Would " + text}
 	maps.Copy(result, fields)
@@ -136,8 +137,19 @@ func (c *call) confirm(yes bool, question string, args ...any) error {
 		return &failure{code: exitUsage, text: "This operation cannot be undone. Pass --yes to confirm, or --dry-run to see what it would do."}
 	}
 	fmt.Fprint(c.out.stderr, printable(fmt.Sprintf(question+" [y/N] ", args...)))
-	answer, err := c.firstLine("An answer")
-	if err != nil || !strings.HasPrefix(strings.ToLower(answer), "y") {
+	confirmed := make(chan bool, 1)
+	go func() { // read in the background, because a read from a terminal cannot be canceled
+		answer, err := c.firstLine("An answer")
+		confirmed <- err == nil && strings.HasPrefix(strings.ToLower(answer), "y")
+	}()
+	select {
+	case <-c.untimed.Done():
+	case yes = <-confirmed:
+	}
+	if err := c.untimed.Err(); err != nil {
+		return err
+	}
+	if !yes {
 		return &failure{code: exitUsage, text: "Canceled. Nothing was changed."}
 	}
 	return nil

@@ -31,7 +31,7 @@ func switchoverCommand() *command {
 			"It is refused (exit code 69) if the standby has a resource alarm or unavailable messages. Other findings are warnings. " +
 			"On a terminal, it asks before it deletes queues or changes logins. --dry-run shows the checks, and stops there.\n\n" +
 			"If the switchover is not complete within --timeout, the standby gives up, and the primary accepts clients again once " +
-			"it learns that. The attempt begins when the lag is small. From then on, interrupting the command does not stop it, " +
+			"it learns that. If the link has failed, run promote --force on the primary to reopen it. The attempt begins when the lag is small. From then on, interrupting the command does not stop it, " +
 			"but --abort does.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&abort, "abort", false, "end a switchover that is in progress, and keep the roles")
@@ -51,18 +51,21 @@ func switchoverCommand() *command {
 }
 
 func promoteCommand() *command {
-	var force bool
+	var force, allowIncomplete bool
 	return &command{
-		use: "promote --force", section: standbySection, tools: inCtl,
+		use: "promote --force [--allow-incomplete]", section: standbySection, tools: inCtl,
 		short: "Makes this standby the primary after the loss of the primary, which can lose messages",
 		long: "The command first prints the recovery point. Messages that the primary confirmed after it may be missing, and messages " +
 			"that were acknowledged after it may be delivered again. Without --force, the command stops there. " +
 			"If the primary is running, use switchover, which loses nothing.\n\n" +
 			"The old primary is fenced as soon as the clusters reach each other. Until then, both can accept clients. " +
 			"Shovels and federation upstreams are paused.\n\n" +
-			"On a fenced cluster, the command opens it to clients again. Use that only if the other cluster is lost.",
-		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "promote the cluster, and accept the loss") },
-		run:   func(c *call, _ []string) error { return promote(c, force) },
+			"On a fenced cluster, the command opens it to clients again. Use that only if the other cluster is lost, or was cut off during a switchover.",
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&force, "force", false, "promote the cluster, and accept the loss")
+			f.BoolVar(&allowIncomplete, "allow-incomplete", false, "promote a standby without a recovery point, with whatever it has copied")
+		},
+		run: func(c *call, _ []string) error { return promote(c, force, allowIncomplete) },
 	}
 }
 
@@ -75,15 +78,15 @@ func switchover(c *call, force, yes bool) error {
 	if err := confirmSwitchover(c, warn, yes); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), time.Duration(c.timeout*float64(time.Second))+switchoverGrace)
+	ctx, cancel := context.WithTimeout(c.untimed, time.Duration(c.timeout*float64(time.Second))+switchoverGrace)
 	defer cancel()
-	defer context.AfterFunc(c.ctx, func() {
-		if errors.Is(c.ctx.Err(), context.Canceled) {
-			cancel()
-		}
-	})()
 	c.out.banner("Switching over ...")
-	s, err := becomePrimary(ctx, c, before, "switchover", standby.SwitchoverRequest{TimeoutSeconds: c.timeout, Force: force})
+	request := standby.SwitchoverRequest{TimeoutSeconds: c.timeout, Force: force}
+	s, err := becomePrimary(ctx, c, before, "switchover", request)
+	if force && refusedWith(err, http.StatusBadRequest) != nil { // release 0.4.0 refuses the field, and makes no checks to override
+		request.Force = false
+		s, err = becomePrimary(ctx, c, before, "switchover", request)
+	}
 	if err != nil {
 		return err
 	}
@@ -106,11 +109,12 @@ func abortSwitchover(c *call) error {
 		"If the primary was closed, it accepts clients again once it learns that.")
 }
 
-func promote(c *call, force bool) error {
+func promote(c *call, force, allowIncomplete bool) error {
 	before, err := standbyStatus(c.ctx, c)
 	if err != nil {
 		return err
 	}
+	request := standby.PromoteRequest{Force: true}
 	switch {
 	case before.Role == roleFenced:
 		c.out.warn("this cluster is fenced, and lacks everything that the other cluster has accepted since. " +
@@ -122,8 +126,13 @@ func promote(c *call, force bool) error {
 		c.out.warn(fmt.Sprintf("the recovery point is %s (lag: %s). Messages and definitions that the primary confirmed after it may be "+
 			"lost, and messages that were acknowledged after it may be delivered again.",
 			formatPoint(*before.RecoveryPoint), known(before.LagSeconds, formatSeconds)))
+	case before.Role == roleStandby && allowIncomplete:
+		c.out.warn("this standby has no recovery point, so any messages, definitions and users may be missing or out of date.")
+		request.AllowIncomplete = true
 	case before.Role == roleStandby:
-		return outcomeFailure(exitUnavailable, "The first copy is incomplete, so there is no recovery point. Nothing was changed.", &before)
+		return outcomeFailure(exitUnavailable, "The first copy is incomplete, so there is no recovery point. Nothing was changed.\n"+
+			"The copy continues when the primary is back. If the primary is lost for good, add --allow-incomplete to open this cluster "+
+			"with what it has. You can then restore a backup.", &before)
 	case before.Role != rolePrimary || before.Serving: // the node decides about a primary whose promotion is unfinished
 		return outcomeFailure(exitUnavailable, "Only a standby or a fenced cluster can be promoted. "+describeRole(before), &before)
 	}
@@ -133,7 +142,10 @@ func promote(c *call, force bool) error {
 	if !force {
 		return outcomeFailure(exitUsage, "Nothing was changed. Pass --force to promote, or use switchover if the primary is running.", &before)
 	}
-	s, err := becomePrimary(c.ctx, c, before, "promote", standby.PromoteRequest{Force: true})
+	s, err := becomePrimary(c.ctx, c, before, "promote", request)
+	if request.AllowIncomplete && refusedWith(err, http.StatusBadRequest) != nil {
+		return outcomeFailure(exitUnavailable, "This node runs a release without --allow-incomplete. Upgrade it first.", &before)
+	}
 	if err != nil || c.dryRun {
 		return err
 	}
@@ -147,7 +159,7 @@ func promote(c *call, force bool) error {
 	return printOutcome(c, s, text+"\nNext steps:"+bullets([]string{
 		"Direct the clients to this cluster. If the old primary is only cut off, BOTH accept clients until they reach each other.",
 		"Shovels and federation upstreams are paused. Start them with resume_shovel and resume_federation_upstream.",
-		"When the old primary is fenced, run backup --unreplicated there and restore the file here. Then run follow --overwrite there.",
+		"When the other cluster is fenced, run failback there. It brings over the messages that this cluster lacks, if any.",
 	}))
 }
 

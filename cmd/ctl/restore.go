@@ -32,12 +32,13 @@ func restoreCommand() *command {
 			"If a restore is interrupted, run the same command again without --overwrite. It continues where it stopped. " +
 			"Shovels and federation upstreams are restored as paused.\n\n" + objectHelp + "\n\n" +
 			"The messages of a file from backup --unreplicated are appended to their queues and streams, which may be in use. " +
-			"Only missing queues are declared, and --overwrite is refused.",
+			"Only missing queues and MQTT subscriptions are declared, and --overwrite is refused. " +
+			"If the messages would exceed a length limit or a quota, the command needs --accept-loss.",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&opts.Queue, "queue", "", "restore only this queue, with its bindings and the definitions that it needs")
 			f.BoolVar(&opts.Overwrite, "overwrite", false, "replace conflicting definitions, and delete the current messages of the restored queues")
 			f.BoolVar(&opts.KeepDefinitions, "keep-definitions", false, "leave out the definitions that differ from existing ones or would change existing queues")
-			f.BoolVar(&opts.AcceptLoss, "accept-loss", false, "restore even if a stricter limit or a missing dead-letter route in the cluster drops restored messages")
+			f.BoolVar(&opts.AcceptLoss, "accept-loss", false, "restore even if a limit or a missing dead-letter route in the cluster drops messages")
 			f.StringVar(&tempDir, "temp-dir", "", "directory for a temporary copy of a backup that is read from a pipe (default: the system's temporary directory)")
 			store.flags(f)
 		},
@@ -91,7 +92,7 @@ func restoreBackup(c *call, file io.ReadSeeker, size int64, opts restore.Options
 	progress.clear()
 	switch {
 	case result == nil:
-		return restoreRefusal(err)
+		return restoreRefusal(err, opts.Overwrite)
 	case err != nil:
 		return incompleteRestore(c, result, err)
 	case c.out.terse() && !c.out.machineReadable():
@@ -161,7 +162,7 @@ func openForRestore(c *call, path, tempDir string) (file *os.File, closeFile fun
 }
 
 // restoreRefusal describes an error that occurred before the restore changed anything.
-func restoreRefusal(err error) error {
+func restoreRefusal(err error, overwrite bool) error {
 	if conflict, ok := errors.AsType[*restore.ConflictError](err); ok {
 		const message = "The restore would overwrite existing objects, so nothing was changed."
 		return &failure{
@@ -187,6 +188,9 @@ func restoreRefusal(err error) error {
 		code = exitSoftware
 	} else if _, invalid := errors.AsType[*backup.Error](err); !invalid && !errors.Is(err, restore.ErrNotInBackup) {
 		return err
+	}
+	if errors.Is(err, restore.ErrCannotAppend) && !overwrite {
+		err = fmt.Errorf("%w; select other queues with --queue", err)
 	}
 	message := fmt.Sprintf("Cannot restore: %v. Nothing was changed.", err)
 	return &failure{code: code, text: message, json: map[string]any{"result": "error", "message": message}}
@@ -239,6 +243,7 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 	if r.Replaced > 0 {
 		text += fmt.Sprintf("\n%s %d existing queue(s) and exchange(s).", replaced, r.Replaced)
 	}
+	text += describeDifferences(r.Differences)
 	if r.Skipped > 0 {
 		text += fmt.Sprintf("\nThese totals include %d queue(s) that an earlier run restored from this backup. "+
 			"This run added no messages to them", r.Skipped)

@@ -24,7 +24,7 @@ const (
 )
 
 func standbyCommands() []*command {
-	return []*command{followCommand(), switchoverCommand(), promoteCommand(), forgetStandbyCommand(), {
+	return []*command{followCommand(), switchoverCommand(), promoteCommand(), failbackCommand(), suspendMaxLagCommand(), resumeMaxLagCommand(), forgetStandbyCommand(), {
 		use: "standby_status", section: standbySection, tools: inBoth,
 		short: "Shows this cluster's role, its peer and the standby's lag",
 		long: "Works on the primary and on the standby. The lag is the time since the recovery point: " +
@@ -39,7 +39,7 @@ func standbyCommands() []*command {
 			}
 			if c.formatter == "csv" {
 				return c.out.rows(columns("role state serving generation peer_name peer_urls peer_role lag_seconds recovery_point "+
-					"bytes_left max_lag_seconds last_error local_users"), []row{standbyRow(s)})
+					"bytes_left max_lag_seconds last_error local_users max_lag_suspended"), []row{standbyRow(s)})
 			}
 			return c.out.print(describeStandby(s), s)
 		},
@@ -53,7 +53,8 @@ func forgetStandbyCommand() *command {
 		short: "Makes a primary forget its standby",
 		long: "Run it on the primary when the other cluster is gone for good. The primary then stops reporting a lag, " +
 			"and can get another standby. The other cluster keeps its data, and can no longer fence this one. " +
-			"An old primary that returns after a forced promotion is still fenced.",
+			"If it is promoted nevertheless, doctor reports that. An old primary that returns after a forced promotion is still fenced.\n\n" +
+			"To unblock publishers while the standby is unreachable, use suspend_max_lag instead.",
 		flags: func(f *pflag.FlagSet) { f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation") },
 		run: func(c *call, _ []string) error {
 			s, err := standbyStatus(c.ctx, c)
@@ -61,6 +62,9 @@ func forgetStandbyCommand() *command {
 				return err
 			}
 			outcome := "This cluster has no standby. Nothing was changed."
+			if s.FormerStandbyPromoted {
+				outcome = "Forgot the promoted former standby. doctor no longer reports it."
+			}
 			if s.Role == rolePrimary { // in any other role, the node refuses or changes nothing
 				outcome = "Forgot " + peerOf(s) + ". This cluster now has no standby."
 				if s.State == standby.Diverged {
@@ -130,11 +134,14 @@ func describeStandby(s standby.Status) string {
 	if len(s.Leftovers) > 0 {
 		text += describeLeftovers(s) + "\n"
 	}
+	if s.FormerStandbyPromoted {
+		text += "Former standby: promoted, so both clusters accept clients\n"
+	}
 	if s.State == standby.Unpaired {
 		return text
 	}
 	point, maxLag := describePoint(s), "none"
-	if s.RecoveryPoint == nil && s.State == standby.Copying {
+	if s.RecoveryPoint == nil && !s.RecoveryPointGivenUp && (s.State == standby.Copying || s.State == standby.Lagging) {
 		point = "none until the first copy is complete"
 	}
 	lag := known(s.LagSeconds, formatSeconds)
@@ -146,6 +153,9 @@ func describeStandby(s standby.Status) string {
 	}
 	if s.MaxLagSeconds > 0 {
 		maxLag = formatSeconds(s.MaxLagSeconds)
+	}
+	if s.MaxLagSuspended {
+		maxLag += " (suspended)"
 	}
 	return text + fmt.Sprintf("Generation: %d\nPeer: %s\nPeer's role: %s\nLag: %s\nRecovery point: %s\n"+
 		"Bytes left: %s\nMaximum lag: %s\nLocal users: %s\nLast error: %s\n",
@@ -162,6 +172,7 @@ func standbyRow(s standby.Status) row {
 		"recovery_point":  known(s.RecoveryPoint, formatPoint),
 		"bytes_left":      known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }),
 		"max_lag_seconds": s.MaxLagSeconds, "last_error": s.LastError, "local_users": strings.Join(s.LocalUsers, " "),
+		"max_lag_suspended": s.MaxLagSuspended,
 	}
 	for column, value := range r { // CSV in a pipe keeps control characters, but the other cluster has chosen some of these texts
 		if text, is := value.(string); is {

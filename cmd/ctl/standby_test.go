@@ -65,6 +65,13 @@ func TestStandbyCommands(t *testing.T) {
 		{"promote --force", followingJSON, promotedJSON, `POST /api/standby/promote {"force":true}`, 0, "used: 2030-01-02T03:04:06.000Z"},
 		{"promote --force -q", followingJSON, `409 {"reason":"no"}`, `POST /api/standby/promote {"force":true}`, exitUnavailable, "03:04:05"},
 
+		{"promote --force --allow-incomplete", copyingJSON, promotedJSON, `POST /api/standby/promote {"force":true,"allow_incomplete":true}`, 0, "is the primary"},
+		{"promote --force --allow-incomplete", followingJSON, promotedJSON, `POST /api/standby/promote {"force":true}`, 0, "is the primary"},
+
+		{"suspend_max_lag", "", promotedJSON, "PUT /api/standby/max-lag/suspension {}", 0, "is suspended"},
+		{"resume_max_lag", "", `{"publishers_blocked":true}`, "DELETE /api/standby/max-lag/suspension {}", 0, "publishers are blocked"},
+		{"standby_status", `{"role":"primary","max_lag_seconds":5,"max_lag_suspended":true}`, "", "", 0, "Maximum lag: 5s (suspended)"},
+
 		{"forget_standby", promotedJSON, "", "", exitUsage, "Pass --yes"},
 		{"forget_standby -y", promotedJSON, unpairedJSON, "DELETE /api/standby {}", 0, "Forgot cluster"},
 

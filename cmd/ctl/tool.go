@@ -127,6 +127,7 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Duration(t.timeout*float64(time.Second)))
 	defer cancel()
 	run := t.newCall(ctx, c, cmd.Flags().Changed)
+	run.untimed = cmd.Context()
 	err := cmp.Or(run.checkCommandLine(cmd.Flags(), args), c.checkUTF8(cmd.LocalNonPersistentFlags(), args))
 	if err == nil && !c.offline {
 		if run.node.Client, err = t.find(); err != nil {

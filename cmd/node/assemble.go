@@ -116,6 +116,7 @@ type builder struct {
 	frontEnds     frontEnds
 	links         links.Links
 	roles         *roles.Roles
+	standbyAdmin  standbyOperator
 	unreplicated  management.UnreplicatedFunc
 }
 

@@ -165,7 +165,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement},
 		Capture:     capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		MaxEventStreams: c.httpConns.management / 2, // the other half stays free for requests
-		StandbyOperator: b.roles, StandbyLink: b.roles, Unreplicated: b.unreplicated,
+		StandbyOperator: b.standbyAdmin, StandbyLink: b.roles, Unreplicated: b.unreplicated,
 		Closed:    func() (string, []string) { return b.gate.Refusal(), b.gate.LocalUsers() },
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,

@@ -43,7 +43,7 @@ func (b *builder) assembleStandby() {
 			})
 		},
 	})
-	b.unreplicated = b.unreplicatedCapture(caller)
+	b.unreplicated = b.unreplicatedCapture(caller, leaders.Status)
 	b.roles = roles.New(roles.Config{
 		Store: m.Pair(), Caller: caller, Cluster: pairedCluster{b, leaders}, DefaultUser: b.cfg.First.User, Follow: follow.Run,
 		Leftovers: b.gate.Leftovers,
@@ -52,9 +52,13 @@ func (b *builder) assembleStandby() {
 			NonDurable: pairedCluster{b, leaders}.nonDurable, User: m.User, DefaultPassword: b.cfg.First.Password,
 			LostQueues: pairedCluster{b, leaders}.lostQueues,
 		},
-		Handlers: map[string]roles.Handler{standby.CallRound: rounds.Serve, standby.CallPositions: b.positionsHandler(leaders)},
-		Logger:   b.cfg.Logger,
+		Faults: func(ctx context.Context) string { return b.management.Assess(ctx).Faults() },
+		Handlers: map[string]roles.Handler{
+			standby.CallRound: rounds.Serve, standby.CallPositions: b.positionsHandler(leaders), standby.CallFailback: b.failbackHandler(),
+		},
+		Logger: b.cfg.Logger,
 	})
+	b.standbyAdmin = b.newStandbyOperator(caller, pairedCluster{b, leaders})
 }
 
 // newGroupLeaders makes this node's queue groups available to rounds on all nodes.

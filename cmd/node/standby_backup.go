@@ -3,36 +3,91 @@ package node
 import (
 	"context"
 	"io"
+	"net/http"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/failback"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/unreplicated"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
+// originCapture is a capture of unreplicated messages.
+type originCapture struct {
+	management.Capture
+	origin standby.Origin
+}
+
+var _ standby.OriginCapture = originCapture{}
+
+func (c originCapture) Origin() standby.Origin { return c.origin }
+
 // unreplicatedCapture returns the function with which a fenced cluster captures the messages that its standby lacked.
-func (b *builder) unreplicatedCapture(caller standby.Caller) management.UnreplicatedFunc {
+func (b *builder) unreplicatedCapture(caller standby.Caller, status unreplicated.StatusFunc) management.UnreplicatedFunc {
 	return func(ctx context.Context, queues []*topology.Queue) (management.Capture, time.Time, error) {
-		ids := make([]queue.ID, len(queues))
+		ids, groups := make([]queue.ID, len(queues)), make([]uint64, len(queues))
 		for i, q := range queues {
-			ids[i] = q.ID
+			ids[i], groups[i] = q.ID, q.Group
 		}
-		copied, err := unreplicated.Ask(ctx, b.cluster.Meta.Pair(), caller, ids)
+		store := b.cluster.Meta.Pair()
+		copied, err := unreplicated.Ask(ctx, store, caller, ids)
 		if err != nil {
+			return nil, time.Time{}, err
+		}
+		origin := copied.Origin(b.recoveryEpochs())
+		if origin.NeverServed {
+			queues, groups = nil, nil
+		}
+		slices.Sort(groups)
+		if err := copied.AwaitFrozen(ctx, status, slices.Compact(groups)); err != nil {
 			return nil, time.Time{}, err
 		}
 		c, err := b.captures.Capture(ctx, queues)
 		if err != nil {
 			return nil, time.Time{}, err
 		}
+		s, err := store.Current(ctx)
+		if err == nil && (!s.SameFencing(&copied.Fenced) || origin != copied.Origin(b.recoveryEpochs())) {
+			err = standby.Conflict("this cluster has changed while the backup began; check standby_status, and try again")
+		}
+		if err != nil {
+			c.Close()
+			return nil, time.Time{}, err
+		}
 		c.SkipCopied(copied.Positions)
-		return c, copied.RecoveryPoint, nil
+		return originCapture{c, origin}, copied.RecoveryPoint, nil
 	}
 }
 
 // positionsHandler returns the handler of standby.CallPositions.
 func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Context, io.Reader, standby.Response) error {
 	return unreplicated.Server{Store: b.cluster.Meta.Pair(), Groups: groups, GroupIDs: b.queueGroupIDs}.Serve
+}
+
+// failbackHandler returns the handler of standby.CallFailback.
+func (b *builder) failbackHandler() roles.Handler {
+	return failback.Server{Store: b.cluster.Meta.Pair(), API: http.HandlerFunc(b.serveAsOperator)}.Serve
+}
+
+// standbyOperator implements standby.Operator.
+type standbyOperator struct {
+	*roles.Roles
+	*failback.Command
+}
+
+// newStandbyOperator needs b.roles.
+func (b *builder) newStandbyOperator(caller failback.Caller, cluster pairedCluster) standbyOperator {
+	return standbyOperator{b.roles, &failback.Command{
+		Store: b.cluster.Meta.Pair(), Roles: b.roles, Caller: caller, API: http.HandlerFunc(b.serveAsOperator), Logger: b.cfg.Logger,
+		NonDurable: func(ctx context.Context) uint64 { return cluster.nonDurable(ctx).Messages },
+	}}
+}
+
+// serveAsOperator reads b.management late, because the HTTP API is assembled after the standby.
+func (b *builder) serveAsOperator(w http.ResponseWriter, r *http.Request) {
+	b.management.Operator().ServeHTTP(w, r)
 }

@@ -1,36 +1,90 @@
 package restore
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 
+	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // ErrCannotAppend means that the options or the cluster's queues do not permit the restore of a backup of unreplicated messages.
 var ErrCannotAppend = errors.New("the backup has only unreplicated messages, which must be appended to their queues")
 
+// planAppend completes the result of makeAppendPlan with what depends on the cluster's pair and its MQTT sessions.
+func (r *run) planAppend(ctx context.Context, saved export, c cluster) (plan, error) {
+	p := makeAppendPlan(saved, r.queues, c)
+	var pair standby.Status
+	if err := r.get(ctx, control.Path("standby"), &pair); err != nil {
+		return p, err
+	}
+	if err := r.planSubscriptions(ctx, &p, saved, c.export, pair.DivergedAt); err != nil {
+		return p, err
+	}
+	p.after = newModel(c.definitions, p.definitions)
+	r.result.Differences = differences(saved, c.export, p.definitions, pair.LocalUsers)
+	if n := r.unflagged(); n > 0 {
+		p.warnings = append(p.warnings, fmt.Sprintf("%d message(s) may be duplicates without the redelivered flag, "+
+			"because they are in streams, scheduled, delayed or waiting to be dead-lettered", n))
+	}
+	return p, p.checkLimits(c)
+}
+
+// unflagged counts the selected messages that cannot have the redelivered flag.
+func (r *run) unflagged() (n uint64) {
+	for _, q := range r.summary.Queues {
+		if name := restore.NameOf(&q.Queue); r.scope.has(name) && r.status[name].State != restore.Complete {
+			if n += q.Messages(); q.Kind == backup.KindQueue {
+				n -= q.Queued
+			}
+		}
+	}
+	return n
+}
+
+func (r *run) get(ctx context.Context, path string, into any) error {
+	text, err := r.node.Exchange(ctx, http.MethodGet, path, nil, nil)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(text, into); err != nil {
+		return fmt.Errorf("invalid response from the node: %w", err)
+	}
+	return nil
+}
+
 // makeAppendPlan plans the restore of a backup of unreplicated messages. The cluster's definitions are newer than the backup's, so the plan
-// only declares the queues that are missing, without their bindings.
+// only declares the queues that are missing, and their virtual hosts. It adds no bindings.
 func makeAppendPlan(saved export, queues []restore.Queue, c cluster) (p plan) {
-	missing := make(map[restore.Name]bool)
+	missing, vhosts := make(map[restore.Name]bool), make(map[string]bool)
 	for _, q := range queues {
 		switch status := c.queues[q.Name]; {
 		case status.State == restore.Complete:
 			p.complete++
 			continue
 		case status.State == restore.Missing && q.Exchange: // without its bindings, a delayed exchange would discard the messages
-			p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist; declare and bind it, and then run the restore again", q.Name))
+			p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist; declare and bind it, and then run the command again", q.Name))
 		case status.State == restore.Missing:
-			missing[q.Name] = true
-			p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist, so the restore declares it, without bindings", q.Name))
+			if missing[q.Name], vhosts[q.VHost] = true, true; !isMQTTQueue(q.Name) {
+				p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist, so the restore declares it, without bindings", q.Name))
+			}
 		case status.State != restore.Empty && status.State != restore.Partial:
 			p.conflicts = append(p.conflicts, fmt.Sprintf("%v %s", q.Name, status.Reason))
 		}
 		p.queues = append(p.queues, q)
 	}
+	for _, d := range c.definitions {
+		if d.list == "vhosts" {
+			delete(vhosts, d.vhost())
+		}
+	}
 	for _, d := range saved.definitions {
-		if name, named := d.name(); named && missing[name] {
+		if name, named := d.name(); (named && missing[name]) || (d.list == "vhosts" && vhosts[d.vhost()]) {
 			p.definitions = append(p.definitions, d)
 		}
 	}

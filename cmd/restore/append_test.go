@@ -83,6 +83,10 @@ func (n *liveNode) Exchange(ctx context.Context, method, target string, _ http.H
 	switch method + " " + operation {
 	case "GET definitions":
 		return []byte(`{"exact":{},"queues":[{"vhost":"/","name":"s"}]}`), nil
+	case "GET standby":
+		return []byte(`{}`), nil
+	case "GET vhost-limits", "GET user-limits":
+		return []byte(`[]`), nil
 	case "POST messages":
 		report, err = service.Load(ctx, body, false)
 	case "POST check", "POST begin":

@@ -17,7 +17,8 @@ import (
 // lossHorizon is the assumed time to finish the restore and start the consumers. A message that expires sooner counts as lost.
 const lossHorizon = time.Hour
 
-// LossError lists the queues that would lose restored messages because the cluster differs from the backup.
+// LossError lists the queues that would lose restored messages because the cluster differs from the backup, or that lack the room for
+// appended ones.
 type LossError struct{ Losses []string }
 
 func (e *LossError) Error() string { return strings.Join(e.Losses, "; ") }
@@ -178,19 +179,29 @@ func (r *risk) loss() string {
 	return ""
 }
 
-// checkLosses reports expected message losses, either as a *LossError or as warnings in the plan. It reads the backup file only if a queue
-// is at risk.
-func (r *run) checkLosses(ctx context.Context, p *plan) error {
-	if len(p.risks) == 0 {
-		return nil
-	}
+// reread passes the backup file to a check.
+func (r *run) reread(ctx context.Context, check func(file io.Reader) error) error {
 	if _, err := r.file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	if err := measure(p.risks, &progressReader{ctx: ctx, file: r.file, phase: "checking", report: r.Progress}, time.Now()); err != nil {
+	if err := check(&progressReader{ctx: ctx, file: r.file, phase: "checking", report: r.Progress}); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
-	var losses []string
+	return nil
+}
+
+// checkLosses reports expected message losses, either as a *LossError or as warnings in the plan. It reads the backup file only if a queue
+// is at risk, or if the messages are appended.
+func (r *run) checkLosses(ctx context.Context, p *plan) error {
+	if len(p.risks) > 0 {
+		if err := r.reread(ctx, func(file io.Reader) error { return measure(p.risks, file, time.Now()) }); err != nil {
+			return err
+		}
+	}
+	losses, err := r.checkRoom(ctx, p)
+	if err != nil {
+		return err
+	}
 	for _, q := range p.risks {
 		if loss := q.loss(); loss != "" {
 			losses = append(losses, loss)
@@ -201,6 +212,6 @@ func (r *run) checkLosses(ctx context.Context, p *plan) error {
 	if len(losses) > 0 && !r.AcceptLoss {
 		return &LossError{losses}
 	}
-	p.warnings = append(p.warnings, losses...)
+	p.warnings, r.result.Losses = append(p.warnings, losses...), losses
 	return nil
 }

@@ -21,6 +21,8 @@ type plan struct {
 	passes      [][]restore.Queue // the queues, grouped by load pass
 	complete    int               // number of queues restored by an earlier attempt
 
+	after *model // the cluster's definitions after the restore; set only if the messages are appended
+
 	deletedFirst int // number of deletions that must be complete before the others begin
 }
 

@@ -69,6 +69,10 @@ type Result struct {
 
 	// Appended is set for a backup of unreplicated messages, which are added to queues that are in use.
 	Appended bool `json:"appended,omitempty"`
+	// Differences lists the definitions that differ between such a backup and the cluster, which keeps its own.
+	Differences []string `json:"differences,omitempty"`
+	// Losses lists what AcceptLoss has permitted. Each entry is also a warning.
+	Losses []string `json:"losses,omitempty"`
 }
 
 // Incomplete describes a queue that did not receive all of its messages from the backup.
@@ -118,7 +122,7 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 		return nil, err
 	}
 	if len(p.conflicts) > 0 && r.result.Appended {
-		return nil, fmt.Errorf("%w, but %s; select other queues with --queue", ErrCannotAppend, strings.Join(p.conflicts, "; "))
+		return nil, fmt.Errorf("%w, but %s", ErrCannotAppend, strings.Join(p.conflicts, "; "))
 	}
 	if len(p.conflicts) > 0 {
 		return nil, &ConflictError{p.conflicts}
@@ -185,8 +189,7 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 		return plan{}, err
 	}
 	if appending {
-		p := makeAppendPlan(saved, r.queues, c)
-		return p, p.checkLimits(c)
+		return r.planAppend(ctx, saved, c)
 	}
 	opts := r.Options
 	opts.VHost, opts.Queue = r.scope.vhost, r.scope.queue

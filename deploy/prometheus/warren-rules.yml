@@ -238,7 +238,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} blocks publishers, because its standby's lag exceeds max-lag"
-          description: Repair the standby or its link. To go on without a standby, run warrenctl forget_standby on the primary.
+          description: Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag on the primary.
       - alert: WarrenObjectStoreFailing
         expr: sum without (state) (warren_object_store_state{state!~"none|working"}) > 0
         for: 5m

@@ -5,10 +5,17 @@ import (
 	"time"
 )
 
-// StandbyNotFollowing is the kind of Problem for a pair in any state but following. Its cause is that state, "fenced", "lag_unknown"
-// or "recovery_point_given_up". A standby that follows has it with the cause "standby_unreachable"
-// if the primary cannot call it.
+// StandbyNotFollowing is the kind of Problem for a pair in any state but following. Its cause is that state, "fenced", "never_served",
+// "copy_failing", "recovery_point_given_up" or "lag_unknown". A standby that follows has it with the cause "standby_unreachable" if the
+// primary cannot call it.
 const StandbyNotFollowing = "standby_not_following"
+
+// The other kinds of Problem of a pair.
+const (
+	StandbyUnhealthy      = "standby_unhealthy"
+	MaxLagSuspended       = "max_lag_suspended"
+	FormerStandbyPromoted = "former_standby_promoted"
+)
 
 // StandbyLag is the cause of the ResourceAlarm that max-lag raises.
 const StandbyLag = "standby_lag"
@@ -43,11 +50,26 @@ type Pair struct {
 	GivenUp     bool   // the standby has given up its recovery point; see pair.Progress
 	KeepsLosses bool   // see standby.Status
 	Leftovers   int    // the queues and exchanges that have kept a temporary name since a promotion
+
+	NoPoint        bool   // the standby has no recovery point
+	NeverServed    bool   // this cluster was fenced as a standby
+	Suspended      bool   // the operator has suspended max-lag
+	FormerPromoted bool   // the standby that this cluster has forgotten was promoted
+	Faults         string // on the primary, the result of the standby's Cluster.Faults
 }
 
 func (p *Pair) problems() (found []Problem) {
 	if p.Blocking {
 		found = append(found, Problem{Kind: ResourceAlarm, Cause: StandbyLag, Summary: "The standby's lag exceeds max-lag"})
+	}
+	if p.Suspended {
+		found = append(found, Problem{Kind: MaxLagSuspended, Summary: "The limit max-lag is suspended"})
+	}
+	if p.FormerPromoted {
+		found = append(found, Problem{Kind: FormerStandbyPromoted, Summary: "The standby that this cluster has forgotten was promoted"})
+	}
+	if text := describeFaults(p.Faults); text != "" {
+		found = append(found, Problem{Kind: StandbyUnhealthy, Summary: "The standby has " + text})
 	}
 	cause, summary := p.State, ""
 	switch {
@@ -55,6 +77,8 @@ func (p *Pair) problems() (found []Problem) {
 		return found
 	case p.State == "switching":
 		summary = "A switchover or a promotion is in progress"
+	case p.NeverServed:
+		cause, summary = "never_served", "This standby is fenced, because its primary was reopened by force"
 	case p.Role == "fenced":
 		cause, summary = "fenced", "This cluster is fenced, because its standby was promoted"
 	case p.State == "diverged" && p.PeerFenced:
@@ -67,6 +91,8 @@ func (p *Pair) problems() (found []Problem) {
 		cause, summary = "recovery_point_given_up", "The standby has given up its recovery point until it has caught up"
 	case p.State == "copying":
 		summary = "The standby's first copy is not complete"
+	case p.NoPoint:
+		cause, summary = "copy_failing", "The standby has no recovery point, and its copy is failing"
 	case !p.LagKnown:
 		cause, summary = "lag_unknown", "The standby's lag is unknown"
 	case p.State == "following" && p.CallsFail:

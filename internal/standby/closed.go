@@ -35,7 +35,7 @@ func Refusal(s pair.State) string {
 // BlocksPublishers reports whether the standby's lag exceeds the primary's MaxLag, or is unknown. The limit does not apply during the first
 // copy or after a forced promotion, because no standby could catch up within it.
 func BlocksPublishers(s pair.State, now time.Time) bool {
-	if s.Role != pair.Primary || s.MaxLag <= 0 || !s.Progress.Copied() || s.Diverged() {
+	if s.Role != pair.Primary || s.MaxLag <= 0 || s.MaxLagSuspended || !s.Progress.Copied() || s.Diverged() {
 		return false
 	}
 	lag, known := s.Lag(now)

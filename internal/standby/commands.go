@@ -31,6 +31,10 @@ type Operator interface {
 	AbortSwitchover(ctx context.Context) (Status, error)
 	// Promote serves POST /api/standby/promote. It returns when this cluster serves clients. The status has the recovery point that it used.
 	Promote(ctx context.Context, r PromoteRequest) (Status, error)
+	// Failback serves POST /api/standby/failback on a fenced cluster. It returns when the new copy has begun.
+	Failback(ctx context.Context, r FailbackRequest, caller string) (Failback, error)
+	// SuspendMaxLag serves PUT and DELETE /api/standby/max-lag/suspension on a primary.
+	SuspendMaxLag(ctx context.Context, suspended bool) (Status, error)
 }
 
 // FollowRequest makes a cluster the standby of another. For an existing pair, it updates the addresses, credentials and MaxLagSeconds.
@@ -81,7 +85,8 @@ const (
 
 // PromoteRequest promotes a standby or a fenced cluster without its peer.
 type PromoteRequest struct {
-	Force bool `json:"force"` // required
+	Force           bool `json:"force"`                      // required
+	AllowIncomplete bool `json:"allow_incomplete,omitempty"` // a standby need not have a recovery point
 }
 
 // Link serves the calls of the peer: POST /api/standby/link/NAME, for a user with Tag.
@@ -103,6 +108,7 @@ const (
 	CallExchange  = "exchange"  // the clusters tell each other their roles
 	CallRound     = "round"     // the standby asks for a round; see package round
 	CallPositions = "positions" // a fenced cluster asks what had been copied when its peer was promoted
+	CallFailback  = "failback"  // a fenced cluster appends its unreplicated messages to the new primary's queues
 )
 
 // Caller calls the peer's Link.

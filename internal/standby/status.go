@@ -51,6 +51,11 @@ type Status struct {
 	PublishersBlocked bool       `json:"publishers_blocked,omitempty"` // by max-lag
 	DivergedAt        *time.Time `json:"diverged_at,omitempty"`        // when this cluster was promoted by force, or closed
 
+	MaxLagSuspended bool `json:"max_lag_suspended,omitempty"` // only on the primary
+	NeverServed     bool `json:"never_served,omitempty"`      // the cluster was fenced as a standby, so it has nothing of its own
+	// FormerStandbyPromoted is set if the standby that this cluster has forgotten was promoted, so that both accept clients.
+	FormerStandbyPromoted bool `json:"former_standby_promoted,omitempty"`
+
 	LocalUsers []string `json:"local_users"` // the users that are not copied
 
 	Checks []Check `json:"checks,omitempty"` // only in the response to a switchover
@@ -59,7 +64,10 @@ type Status struct {
 // Describe returns the status of a cluster at the given cluster time.
 func Describe(s pair.State, now time.Time) Status {
 	if s.Role == pair.None {
-		return Status{Role: "none", State: Unpaired, Serving: !s.Closed, PeerURLs: []string{}, LocalUsers: []string{}}
+		return Status{
+			Role: "none", State: Unpaired, Serving: !s.Closed, PeerURLs: []string{}, LocalUsers: []string{},
+			FormerStandbyPromoted: s.Former.Promoted,
+		}
 	}
 	p := &s.Progress
 	status := Status{
@@ -68,6 +76,7 @@ func Describe(s pair.State, now time.Time) Status {
 		LastError: lastError(&s), MaxLagSeconds: effectiveMaxLag(&s).Seconds(), LocalUsers: append([]string{}, s.LocalUsers...),
 	}
 	status.PublishersBlocked = BlocksPublishers(s, now)
+	status.MaxLagSuspended, status.NeverServed = s.Role == pair.Primary && s.MaxLagSuspended, s.NeverServed()
 	at := s.Promotion.At
 	if s.Role == pair.Fenced {
 		at = s.ClosedAt

@@ -11,11 +11,12 @@ var metaGroup = declarations{
 	"meta.Node":      {stored("ID Name Zone PeerAddr AMQPAddr Version Epoch Joined Since Ended Drained Level Retiring DeleteNonDurable")},
 	"meta.GroupInfo": {stored("ID Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty")},
 	"meta.session":   {stored("epoch floor done lastMQTT")},
-	"pair.State": {stored(`Version ID Role Generation Odd Peer URLs Shift UsedIDs LocalUsers MaxLag Closed Frozen ClosedAt
-		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Progress`)},
-	"pair.Peer":       {stored("ClusterID Name URLs User Password CACert Role Generation CallError")},
+	"pair.State": {stored(`Version ID Role Generation Odd Peer URLs Shift UsedIDs LocalUsers MaxLag MaxLagSuspended Closed Frozen ClosedAt
+		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Former Progress`)},
+	"pair.Peer":       {stored("ClusterID Name URLs User Password CACert Role Generation CallError Faults")},
 	"pair.Switchover": {stored("Attempt Active Deadline")},
 	"pair.Promotion":  {stored("At Forced FromStandby RecoveryPoint GivenUp")},
+	"pair.Former":     {stored("ID Generation Promoted")},
 	"pair.Forgotten":  {stored("ID Generation Shift Epoch Promotion")},
 	"pair.Progress":   {stored("Since Reported Point PrimaryPoint Final RecoveryEpochs BytesLeft Error Stopped History LostRetained GivenUp")},
 

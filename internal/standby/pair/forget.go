@@ -15,9 +15,33 @@ type Forgotten struct {
 	Promotion  Promotion `json:"promotion"`
 }
 
-// Forget ends the pair on a primary. The epochs remain, because the queue groups have them.
+// Former describes the standby that an unpaired cluster has forgotten. It needs cluster level 6.
+//
+// That standby cannot fence the cluster. A promotion is the only way to put a forgotten standby to another use, and its data can be of any
+// age, so fencing would let a stale copy close the live cluster. The cluster only reports the promotion.
+type Former struct {
+	ID         string `json:"id"`
+	Generation uint64 `json:"generation"`
+	Promoted   bool   `json:"promoted,omitempty"`
+}
+
+// NoteFormerPromotion records that the sender of r is the former standby and was promoted. It reports whether the state has changed.
+func (s *State) NoteFormerPromotion(r Report) bool {
+	f := &s.Former
+	if s.Role != None || f.Promoted || f.ID == "" || r.ID != f.ID || r.Role != Primary || r.Generation <= f.Generation {
+		return false
+	}
+	f.Promoted = true
+	return true
+}
+
+// Forget ends the pair on a primary, and clears Former on an unpaired cluster. The epochs remain, because the queue groups have them.
 func (s *State) Forget() error {
+	var former Former
 	switch {
+	case s.Role == Standby && !s.Progress.Copied():
+		return errors.New("only a primary can forget its peer, and this cluster is a standby without a recovery point; " +
+			"to use it on its own with what it has copied, run promote --force --allow-incomplete first")
 	case s.Role == Standby, s.Role == Fenced:
 		return fmt.Errorf("only a primary can forget its peer, and this cluster's role is %s; "+
 			"to use it on its own, run promote --force first", s.Role)
@@ -25,8 +49,10 @@ func (s *State) Forget() error {
 		return errors.New("this cluster is still opening after a change of roles; try again in a few seconds")
 	case s.Diverged():
 		s.Forgotten = Forgotten{ID: s.ID, Generation: s.Generation, Shift: s.Shift, Epoch: s.Epoch, Promotion: s.Promotion}
+	default:
+		former = Former{ID: s.ID, Generation: s.Generation}
 	}
-	*s = State{Version: s.Version, Epoch: s.Epoch, ForcedEpoch: s.ForcedEpoch, CopyEpoch: s.CopyEpoch, Forgotten: s.Forgotten}
+	*s = State{Version: s.Version, Epoch: s.Epoch, ForcedEpoch: s.ForcedEpoch, CopyEpoch: s.CopyEpoch, Forgotten: s.Forgotten, Former: former}
 	return nil
 }
 
@@ -40,7 +66,10 @@ func (f *Forgotten) Fence(r Report, clusterID string) (Report, bool) {
 
 // PromotedCopy returns the shift and the recovery point of the copy that was promoted by force in the given pair and generation. It
 // returns false if there was no such copy, or if the queue groups may no longer have its positions.
-func (s *State) PromotedCopy(id string, generation uint64) (shift int64, point time.Time, ok bool) {
+//
+// A primary that was reopened by force during a switchover counts as such a copy if the peer has completed that switchover, which
+// switchedOver says. The peer then began with exactly this cluster's messages and numbers.
+func (s *State) PromotedCopy(id string, generation uint64, switchedOver bool) (shift int64, point time.Time, ok bool) {
 	var p Promotion
 	switch f := &s.Forgotten; {
 	case s.Role == Primary && id == s.ID && generation == s.Generation:
@@ -48,7 +77,7 @@ func (s *State) PromotedCopy(id string, generation uint64) (shift int64, point t
 	case id == f.ID && generation == f.Generation && s.Epoch == f.Epoch:
 		shift, p = f.Shift, f.Promotion
 	}
-	if !p.Forced || !p.FromStandby {
+	if !p.Forced || p.RecoveryPoint.IsZero() || !(p.FromStandby || switchedOver) {
 		return 0, time.Time{}, false
 	}
 	return shift, p.RecoveryPoint, true

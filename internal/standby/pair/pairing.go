@@ -47,7 +47,7 @@ func (s *State) CheckFollow(overwrite bool) (newCopy bool, err error) {
 			"or run forget_standby here first", s.Peer.Name)
 	case s.Role == Fenced && !overwrite:
 		return false, errors.New("this cluster is fenced, and may have messages that were never copied; " +
-			"save them with backup --unreplicated, and then run follow with --overwrite")
+			"run failback, or save them with backup --unreplicated and then run follow with --overwrite")
 	case s.Role == Standby && s.Switchover.Active:
 		return false, errors.New("a switchover is in progress; wait for it, or run switchover --abort")
 	}
@@ -74,7 +74,7 @@ func (s *State) Accept(o Offer, id string, hasQueues bool, now time.Time) error 
 		ClusterID: o.Standby.ClusterID, Name: o.Name, URLs: o.URLs, User: o.User, Password: o.Password, CACert: o.CACert,
 		Role: s.Peer.Role, Generation: s.Peer.Generation,
 	}
-	s.URLs, s.MaxLag = o.PrimaryURLs, o.MaxLag
+	s.URLs, s.MaxLag, s.MaxLagSuspended = o.PrimaryURLs, o.MaxLag, s.MaxLagSuspended && o.MaxLag == s.MaxLag
 	if o.Standby.ID == s.ID { // the offering cluster has ended its attempts, so a late report of one must not fence this cluster
 		s.Switchover = Switchover{Attempt: max(s.Switchover.Attempt, o.Standby.Attempt)}
 	}

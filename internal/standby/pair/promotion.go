@@ -7,7 +7,7 @@ import (
 )
 
 var errIncomplete = errors.New("the first copy is not complete, so this standby has no recovery point; " +
-	"wait until standby_status shows one")
+	"wait until standby_status shows one. If the primary is lost, promote --force --allow-incomplete opens this cluster with what it has")
 
 // CheckStandby returns an error unless the cluster is a standby, which is where a switchover is run.
 func (s *State) CheckStandby() error {
@@ -78,6 +78,8 @@ func (s *State) ForcePromotion(now time.Time) error {
 		return errIncomplete
 	case s.Role == Standby:
 		p.FromStandby, p.RecoveryPoint, p.GivenUp = true, s.Progress.Point, s.Progress.GivenUp
+	case s.Switchover.Active:
+		p.RecoveryPoint = s.ClosedAt // see PromotedCopy
 	}
 	s.promote(p)
 	s.ForcedEpoch = s.Epoch
@@ -91,7 +93,7 @@ func (s *State) promote(p Promotion) {
 	if odd := s.Generation%2 == 1; odd != s.Odd {
 		s.Generation++
 	}
-	s.Role, s.Frozen, s.Promotion = Primary, false, p
+	s.Role, s.Frozen, s.Promotion, s.MaxLagSuspended = Primary, false, p, false
 	s.Epoch++
 	s.Switchover = Switchover{Attempt: s.Switchover.Attempt}
 	s.Progress = Progress{Since: p.At, Reported: p.At}

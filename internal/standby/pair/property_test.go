@@ -71,6 +71,9 @@ func (m *model) check(i int, old, s *State, overwrite bool) {
 		require(strings.HasPrefix(m.data[1-i], m.data[i]), "a diverged cluster became a standby")
 		require(m.forced || s.Shift == -m.s[1-i].Shift, "the shifts do not match")
 		m.counts["reversed"]++
+	case s.NeverServed() && !old.NeverServed():
+		require(old.Role == Standby, "a cluster that was the primary has nothing to save")
+		m.counts["never served"]++
 	case old.Role == Fenced && s.Role == Standby:
 		m.counts["overwritten"]++
 	}
@@ -197,7 +200,7 @@ func TestRolesAreSafeInAnyOrderOfMessages(t *testing.T) {
 			}
 		})
 	}
-	for _, event := range []string{"completed", "reopened", "reversed", "overwritten"} {
+	for _, event := range []string{"completed", "reopened", "reversed", "overwritten", "never served"} {
 		if counts[event] < 50 {
 			t.Errorf("the schedules are too weak: %q happened %d times", event, counts[event])
 		}

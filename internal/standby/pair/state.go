@@ -42,6 +42,8 @@ type State struct {
 	// LocalUsers are the standby's own administrators. They are not copied or deleted in either direction.
 	LocalUsers []string      `json:"local_users,omitempty"`
 	MaxLag     time.Duration `json:"max_lag,omitempty"` // the lag at which the primary blocks publishers; 0: never
+	// MaxLagSuspended keeps a primary from applying MaxLag. A promotion or another MaxLag ends that. It needs cluster level 6.
+	MaxLagSuspended bool `json:"max_lag_suspended,omitempty"`
 
 	// Closed keeps clients, shovels and links out, and refuses changes of definitions and users. Frozen also stops every change of
 	// messages, MQTT state and checkpoints, and implies Closed. A cluster closes before it freezes, so that the last settlements
@@ -58,6 +60,7 @@ type State struct {
 	Switchover Switchover `json:"switchover"`
 	Promotion  Promotion  `json:"promotion"`
 	Forgotten  Forgotten  `json:"forgotten,omitzero"`
+	Former     Former     `json:"former,omitzero"`
 
 	Progress Progress `json:"progress"`
 }
@@ -75,6 +78,8 @@ type Peer struct {
 	Generation uint64 `json:"generation,omitempty"`
 	// CallError is why the primary cannot call the other cluster. A standby stores what its primary last reported.
 	CallError string `json:"call_error,omitempty"`
+	// Faults is what the standby last reported about its health; see health.Cluster.Faults. It needs cluster level 6.
+	Faults string `json:"faults,omitempty"`
 }
 
 // Switchover is the latest attempt at a planned switchover. The standby numbers the attempts from 1, and decides when one ends.

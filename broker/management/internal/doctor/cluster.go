@@ -82,10 +82,12 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 			f.Remedy = "Consume or purge messages, or give the node more disk space."
 		} else if p.Cause == health.StandbyLag {
 			set(Critical, "All publishers are blocked until the standby has caught up.",
-				"Repair the standby or its link. To go on without a standby, run warrenctl forget_standby on the primary.")
+				"Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag on the primary.")
 		}
 	case health.StandbyNotFollowing:
 		explainStandby(f)
+	case health.StandbyUnhealthy, health.MaxLagSuspended, health.FormerStandbyPromoted:
+		set(explainPair(p.Kind))
 	case health.SlowNode:
 		evidence, remedy := slowness(c.Health.Node(p.Node))
 		set(Warning, evidence, remedy)

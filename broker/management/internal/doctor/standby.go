@@ -1,5 +1,22 @@
 package doctor
 
+import "github.com/warrenmq/warren/internal/health"
+
+// explainPair describes a problem of the pair that does not depend on the state of the copy.
+func explainPair(kind string) (severity, evidence, remedy string) {
+	switch kind {
+	case health.StandbyUnhealthy:
+		return Warning, "The standby has reported this, and might not serve all clients after a switchover or a promotion.",
+			"Run warrenctl doctor on the standby."
+	case health.MaxLagSuspended:
+		return Warning, "Publishers are not blocked, so nothing limits what a promotion can lose.",
+			"When the standby has caught up, run warrenctl resume_max_lag."
+	}
+	return Critical, "Both clusters accept clients, and neither can fence the other.",
+		"Direct all clients to one cluster, and move the other's messages there, for example with a shovel. " +
+			"If the two are meant to be independent, run warrenctl forget_standby on both."
+}
+
 // explainStandby completes a finding about the pair. It leaves out the last error, which may name a queue that the user may not see.
 func explainStandby(f *Finding) {
 	const check = "warrenctl standby_status shows the last error. Check that both clusters run and reach each other's management port."
@@ -12,22 +29,26 @@ func explainStandby(f *Finding) {
 		evidence = "Its disk had no room for both old and new messages, or one change of a policy has both raised and lowered limits. " +
 			"A promotion now could lack messages that have moved between queues, until the old primary fails back."
 		remedy = "Wait until it has caught up. If it had a disk alarm, give it larger disks before the next outage."
+	case "copy_failing":
+		evidence = "Its copy is incomplete, so it cannot take over."
+		remedy = check + " If the primary is lost for good, warrenctl promote --force --allow-incomplete opens the standby with what it has."
 	case "switching":
 		evidence = "Clients may be refused until it ends."
 		remedy = "If this lasts, run warrenctl switchover --abort on the standby. " +
-			"If the standby is lost, run warrenctl promote --force on the fenced cluster."
+			"If the standby is lost or cut off, run warrenctl promote --force on the fenced cluster."
 	case "stopped":
 		remedy = "warrenctl standby_status shows the reason. " +
 			"On the standby, run warrenctl promote --force to use its data, or follow --overwrite to delete it and copy again. " +
 			"Take a backup of the standby first if the primary has lost messages."
 	case "fenced":
 		evidence = "It refuses clients, and may hold messages that the new primary lacks."
-		remedy = "Save those messages with warrenctl backup --unreplicated, and restore the file on the new primary. " +
-			"Then make this cluster the standby with warrenctl follow --overwrite."
+		remedy = "Run warrenctl failback here. It brings those messages to the new primary, and makes this cluster the standby."
+	case "never_served":
+		evidence = "It has served no clients, so it has nothing to save."
+		remedy = "Run warrenctl failback here, which makes this cluster the standby again."
 	case "diverged":
 		evidence = "Nothing is copied, and the old primary may hold messages that this cluster lacks."
-		remedy = "When the old primary is fenced, save those messages there with warrenctl backup --unreplicated, and restore the file here. " +
-			"Only then run warrenctl follow --overwrite there. If it is gone for good, run warrenctl forget_standby here."
+		remedy = "When the other cluster is fenced, run warrenctl failback there. If it is gone for good, run warrenctl forget_standby here."
 	case "standby_unreachable":
 		evidence = "Copying works, but a switchover is refused, and the primary would not learn of a forced promotion by itself."
 		remedy = "warrenctl standby_status shows the error. If the address is wrong, run warrenctl follow on the standby again, with --own-url."

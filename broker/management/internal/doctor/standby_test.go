@@ -28,6 +28,8 @@ func TestPairIsHealthyOnlyWhileTheStandbyFollows(t *testing.T) {
 		{Role: "primary", State: "lagging", LagKnown: true}:                    "lagging",
 		{Role: "primary", State: "following", LagKnown: true, CallsFail: true}: "standby_unreachable",
 		{Role: "primary", State: "lagging"}:                                    "lag_unknown",
+		{Role: "standby", State: "lagging", LagKnown: true, NoPoint: true}:     "copy_failing",
+		{Role: "fenced", State: "diverged", NeverServed: true}:                 "never_served",
 		{Role: "standby", State: "copying", LagKnown: true}:                    "copying",
 		{Role: "standby", State: "stopped", LagKnown: true}:                    "stopped",
 		{Role: "fenced", State: "switching", LagKnown: true}:                   "switching",
@@ -42,6 +44,19 @@ func TestPairIsHealthyOnlyWhileTheStandbyFollows(t *testing.T) {
 			if f.Remedy == "" || len(f.Evidence) == 0 {
 				t.Errorf("%+v lacks evidence or a remedy", f)
 			}
+		}
+	}
+}
+
+func TestPrimaryReportsWhatWeakensItsPair(t *testing.T) {
+	for p, want := range map[health.Pair]string{
+		{Role: "primary", State: "following", LagKnown: true, Suspended: true}:             "max-lag is suspended",
+		{Role: "primary", State: "following", LagKnown: true, Faults: "disk unknown down"}: "has a disk alarm, and a node that is down",
+		{FormerPromoted: true}: "has forgotten was promoted",
+	} {
+		verdict, _, r := diagnosePair(p, Facts{})
+		if verdict == Healthy || len(r.Findings) != 1 || !strings.Contains(r.Findings[0].Summary, want) || r.Findings[0].Remedy == "" {
+			t.Errorf("%+v is %s with %+v, want %q", p, verdict, r.Findings, want)
 		}
 	}
 }

@@ -40,7 +40,13 @@ func (s *Commands) Routes() []api.Route {
 			Body: "timeout_seconds:number dry_run:boolean force:boolean",
 		},
 		{Match: "DELETE /api/standby/switchover", Tag: admin, Handler: s.abort, Response: status},
-		{Match: "POST /api/standby/promote", Tag: admin, Cost: api.Total, Handler: s.promote, Response: status, Body: "force:boolean"},
+		{Match: "POST /api/standby/promote", Tag: admin, Cost: api.Total, Handler: s.promote, Response: status, Body: "force:boolean allow_incomplete:boolean"},
+		{
+			Match: "POST /api/standby/failback", Tag: admin, Cost: api.Total, Handler: s.failback, Response: standby.Failback{},
+			Body: "dry_run:boolean accept_loss:boolean",
+		},
+		{Match: "PUT /api/standby/max-lag/suspension", Tag: admin, Cost: api.Constant, Handler: s.suspendMaxLag, Response: status},
+		{Match: "DELETE /api/standby/max-lag/suspension", Tag: admin, Cost: api.Constant, Handler: s.resumeMaxLag, Response: status},
 	}
 }
 
@@ -97,6 +103,16 @@ func (s *Commands) promote(w http.ResponseWriter, r *http.Request, _ api.Params)
 	}
 	status, err := s.Operator.Promote(api.LiftLimits(w, r), request)
 	return s.finish(w, r, status, err, "standby.promoted")
+}
+
+func (s *Commands) suspendMaxLag(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	status, err := s.Operator.SuspendMaxLag(r.Context(), true)
+	return s.finish(w, r, status, err, "standby.max_lag.suspended")
+}
+
+func (s *Commands) resumeMaxLag(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	status, err := s.Operator.SuspendMaxLag(r.Context(), false)
+	return s.finish(w, r, status, err, "standby.max_lag.resumed")
 }
 
 // finish responds to a command. It also audits a command whose outcome is unknown, because a role change outlasts its request.

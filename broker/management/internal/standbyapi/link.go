@@ -1,11 +1,13 @@
 package standbyapi
 
 import (
+	"io"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -21,7 +23,7 @@ func LinkRoutes(link standby.Link) (routes []api.Route) {
 	if link == nil {
 		return nil
 	}
-	for _, name := range []string{standby.CallPair, standby.CallExchange, standby.CallRound, standby.CallPositions} {
+	for _, name := range []string{standby.CallPair, standby.CallExchange, standby.CallRound, standby.CallPositions, standby.CallFailback} {
 		cost := api.Total // pairing makes the nodes check all shovels and federation links
 		if name == standby.CallExchange {
 			cost = api.Constant
@@ -39,7 +41,11 @@ func serve(link standby.Link, name string, w http.ResponseWriter, r *http.Reques
 	out := &response{w: w, control: http.NewResponseController(w)}
 	out.setDeadline(time.Time{})
 	w.Header().Set("Content-Type", standby.MediaType) // an error response replaces it
-	err := link.Serve(r.Context(), name, r.Body, out)
+	var request io.Reader = r.Body
+	if name == standby.CallFailback { // it uploads messages, which can take any time
+		request = transfer.IdleLimited(r.Body, out.control)
+	}
+	err := link.Serve(r.Context(), name, request, out)
 	out.setDeadline(time.Now().Add(writeTimeout))
 	if err != nil {
 		return toHTTP(err)

@@ -186,6 +186,11 @@ func replyRestore(w http.ResponseWriter, report restore.Report, err error) error
 	}
 }
 
+// IdleLimited returns a request's body, with a timeout for each read instead of one for the whole body.
+func IdleLimited(body io.Reader, connection *http.ResponseController) io.Reader {
+	return idleLimitedBody{body, connection}
+}
+
 // idleLimitedBody applies a timeout to each read instead of to the whole body.
 type idleLimitedBody struct {
 	body       io.Reader

@@ -19,6 +19,7 @@ import { Badge, Facts, Section, Trouble } from "./small.js";
  * @property {number | null} bytes_left
  * @property {string} last_error
  * @property {number} max_lag_seconds
+ * @property {boolean} [max_lag_suspended]
  */
 
 /**
@@ -53,7 +54,7 @@ const facts = (s) => [
   ["State", html`<${Badge} is=${looks[s.state] ?? "bad"}>${s.state}<//>`],
   ["Other cluster", `${s.peer_name} (${s.peer_urls.join(", ")})`],
   ["Lag", s.state === "diverged" ? "nothing is copied" : s.lag_seconds === null ? "unknown" : duration(1000 * s.lag_seconds)],
-  s.max_lag_seconds > 0 && ["Publishers are blocked above", duration(1000 * s.max_lag_seconds)],
+  s.max_lag_seconds > 0 && ["Publishers are blocked above", duration(1000 * s.max_lag_seconds) + (s.max_lag_suspended ? " (suspended)" : "")],
   ["Recovery point", s.recovery_point ? when(Date.parse(s.recovery_point)) : s.recovery_point_given_up ? "given up until the standby has caught up" : "none"],
   ["Left to copy", s.bytes_left === null ? "unknown" : bytes(s.bytes_left)],
   ["Last error", s.last_error],

@@ -96,7 +96,14 @@ func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
 func (g *Gate) Health() health.Pair {
 	s, now := g.Store.Get(), g.Now()
 	p := health.Pair{Refusal: standby.Refusal(s), Blocking: standby.BlocksPublishers(s, now), Leftovers: len(g.Leftovers())}
+	p.FormerPromoted = s.Role == pair.None && s.Former.Promoted
+	if s.Role == pair.Primary {
+		if p.Suspended = s.MaxLagSuspended; s.Peer.Role == pair.Standby && s.Peer.Generation == s.Generation {
+			p.Faults = s.Peer.Faults
+		}
+	}
 	if s.Role != pair.None {
+		p.NoPoint, p.NeverServed = !s.Progress.Copied(), s.NeverServed()
 		p.Role, p.State = string(s.Role), string(standby.Describe(s, now).State)
 		p.Lag, p.LagKnown = s.Lag(now)
 		p.GivenUp, p.KeepsLosses = s.Progress.GivenUp, standby.KeepsLosses(s, g.Level())

@@ -86,7 +86,7 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 				a.alive = lastExchangeTimeout
 			}
 		}
-		body, failed := a.run(ctx, request)
+		body, failed := a.run(ctx, bytes.NewReader(request))
 		if failed == nil {
 			c.prefer(base)
 			return body, nil
@@ -158,9 +158,10 @@ type attempt struct {
 	base, name string
 	alive      time.Duration
 	last       bool // no other URL is left, so a slow name lookup does not count against alive
+	streams    bool // see Caller.Send
 }
 
-func (a *attempt) run(ctx context.Context, request []byte) (io.ReadCloser, *failure) {
+func (a *attempt) run(ctx context.Context, request io.Reader) (io.ReadCloser, *failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	limit := func(d time.Duration) *time.Timer {
 		return time.AfterFunc(d, func() { cancel(fmt.Errorf("no response within %v", d)) })
@@ -168,9 +169,18 @@ func (a *attempt) run(ctx context.Context, request []byte) (io.ReadCloser, *fail
 	alive, header := limit(a.alive), limit(headerTimeout)
 	defer alive.Stop()
 	defer header.Stop()
+	if a.streams {
+		alive.Stop() // a proxy may buffer the request, and then nothing arrives before its end
+		header.Stop()
+		stalled := limit(sendTimeout)
+		defer stalled.Stop()
+		ended := make(chan struct{})
+		defer close(ended)
+		request = streamedRequest{request, stalled, ended}
+	}
 	traced := httptrace.WithClientTrace(ctx, a.trace(alive))
 	url := strings.TrimRight(a.base, "/") + standby.LinkPath + a.name
-	r, err := http.NewRequestWithContext(traced, http.MethodPost, url, bytes.NewReader(request))
+	r, err := http.NewRequestWithContext(traced, http.MethodPost, url, request)
 	if err != nil {
 		cancel(nil)
 		return nil, &failure{class: misconfigured, text: "a URL of the other cluster is not valid; run follow on the standby to correct it"}

@@ -33,11 +33,14 @@ const (
 type failure struct {
 	class    class
 	conflict bool
+	noRoute  bool
 	text     string
 }
 
 func (f *failure) toError(call string, urls int) error {
 	switch {
+	case f.noRoute && call == standby.CallFailback:
+		return standby.ErrUnknownCall
 	case f.conflict:
 		return standby.Conflict("%s", f.text)
 	case f.class == refused, f.class == misconfigured && call == standby.CallPair: // later on, the same failure may be temporary
@@ -112,7 +115,9 @@ func (a *attempt) explainResponse(r *http.Response) *failure {
 	case code >= 500:
 		return a.fail(unavailable, "responded with HTTP status %d; check that the node behind this address is running", code)
 	case code == http.StatusNotFound && fromAPI:
-		return a.fail(misconfigured, "has no standby routes; check the URL's path prefix, and that the server is Warren 0.4.0 or later")
+		f := a.fail(misconfigured, "has no standby routes; check the URL's path prefix, and that the server is Warren 0.4.0 or later")
+		f.noRoute = true
+		return f
 	}
 	if refusal, known := httpRefusals[r.StatusCode]; known {
 		status := fmt.Sprintf("refused the request with HTTP status %d (%s)", r.StatusCode, http.StatusText(r.StatusCode))

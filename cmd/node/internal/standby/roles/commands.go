@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -37,8 +38,12 @@ func (r *Roles) describe(s pair.State, err error) (standby.Status, error) {
 // Forget implements standby.Operator.
 func (r *Roles) Forget(ctx context.Context) (standby.Status, error) {
 	return r.describe(r.update(ctx, func(s *pair.State) (bool, error) {
-		paired := s.Role != pair.None
-		return paired, s.Forget()
+		changed := s.Role != pair.None || s.Former.Promoted
+		err := s.Forget()
+		if r.cfg.Cluster.Level() < level.Sixth {
+			s.Former = pair.Former{}
+		}
+		return changed, err
 	}))
 }
 
@@ -51,6 +56,9 @@ func (r *Roles) Promote(ctx context.Context, request standby.PromoteRequest) (st
 	promoted, err := r.update(ctx, func(s *pair.State) (bool, error) {
 		if s.Role == pair.Primary && s.Diverged() {
 			return false, nil
+		}
+		if request.AllowIncomplete {
+			return true, s.ForceIncomplete(r.cfg.Cluster.Now())
 		}
 		return true, s.ForcePromotion(r.cfg.Cluster.Now())
 	})
@@ -66,7 +74,7 @@ func (r *Roles) Promote(ctx context.Context, request standby.PromoteRequest) (st
 	case err != nil:
 	case p.GivenUp:
 		status.RecoveryPointGivenUp = true
-	case !p.RecoveryPoint.IsZero():
+	case p.FromStandby && !p.RecoveryPoint.IsZero():
 		status.RecoveryPoint = new(p.RecoveryPoint.UTC())
 	}
 	return status, err

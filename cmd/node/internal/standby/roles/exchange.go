@@ -37,6 +37,8 @@ type exchange struct {
 	Level uint64 `json:"level,omitempty"`
 	// Uncopied is part of the response to CallBack, which only a standby sends before a switchover. Release 0.4.0 omits it.
 	Uncopied *uncopied `json:"uncopied,omitempty"`
+	// Faults, in a standby's request, is the value for pair.Peer.Faults. It is nil if the sender does not know it.
+	Faults *string `json:"faults,omitempty"`
 }
 
 // ask sends the report of s to the peer. It does not act on the response.
@@ -47,7 +49,8 @@ func (r *Roles) ask(ctx context.Context, s pair.State, callBack bool) (response 
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	err = r.call(ctx, s.Peer, standby.CallExchange, exchange{Report: s.Report(r.cfg.Cluster.ID()), CallBack: callBack}, &response)
+	request := exchange{Report: s.Report(r.cfg.Cluster.ID()), CallBack: callBack, Faults: r.faults.Load()}
+	err = r.call(ctx, s.Peer, standby.CallExchange, request, &response)
 	return response, err
 }
 

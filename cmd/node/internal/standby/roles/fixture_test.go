@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -38,6 +39,7 @@ type site struct {
 	deposed, hung, noMajority, noRounds, staysFrozen atomic.Bool
 	starting                                         atomic.Bool
 	recoveries                                       atomic.Int64
+	ownFaults                                        atomic.Pointer[string]
 	missingUser                                      string
 	onCall                                           func(name string)
 
@@ -68,7 +70,7 @@ func (s *site) start(t *testing.T) {
 	caller := link.NewCaller(link.Config{Dial: s.dial})
 	s.Roles = New(Config{
 		Store: s, Caller: caller, Cluster: s, DefaultUser: "guest", Follow: s.copyPrimary, Logger: slog.New(slog.DiscardHandler),
-		Checker:  s.checker(),
+		Checker: s.checker(), Faults: func(context.Context) string { return *cmp.Or(s.ownFaults.Load(), new(string)) },
 		Handlers: map[string]Handler{standby.CallRound: slowRound},
 	})
 	server := &http.Server{Handler: s}

@@ -37,6 +37,11 @@ func (r *Roles) follow(ctx context.Context, request *standby.FollowRequest, call
 	if err != nil {
 		return s, err
 	}
+	return r.followFrom(ctx, s, request, caller)
+}
+
+// followFrom fails if the cluster's role or generation is no longer that of s when it would begin to follow.
+func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.FollowRequest, caller string) (pair.State, error) {
 	o, err := r.newOffer(ctx, &s, request, caller)
 	if err != nil {
 		return s, err

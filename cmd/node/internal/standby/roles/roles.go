@@ -12,6 +12,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/internal/standby"
@@ -60,14 +61,17 @@ type Config struct {
 	DefaultUser string
 	// Follow copies the primary until ctx ends. It runs while this node leads the meta group of a standby.
 	Follow func(ctx context.Context)
-	// Handlers serve standby.CallRound and standby.CallPositions. They check the pair and the role themselves.
+	// Faults assesses the cluster's health for its primary; see health.Cluster.Faults.
+	Faults func(ctx context.Context) string
+	// Handlers serve standby.CallRound, standby.CallPositions and standby.CallFailback. They check the pair and the role themselves.
 	Handlers map[string]Handler
 	Logger   *slog.Logger
 }
 
-// Roles implements standby.Operator and standby.Link.
+// Roles implements standby.Link, and standby.Operator except for Failback.
 type Roles struct {
-	cfg Config
+	cfg    Config
+	faults atomic.Pointer[string] // see watchFaults; nil on other nodes
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced when the state changes

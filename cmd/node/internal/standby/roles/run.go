@@ -25,10 +25,11 @@ const (
 
 // Run takes the steps that the stored state calls for, whenever this node leads the meta group. It returns when ctx ends.
 func (r *Roles) Run(ctx context.Context) error {
-	var steps, exchanges, follower task
+	var steps, exchanges, follower, faults task
 	defer steps.stop()
 	defer exchanges.stop()
 	defer follower.stop()
+	defer faults.stop()
 	var logged summary
 	for {
 		s, changed := r.watch()
@@ -50,6 +51,7 @@ func (r *Roles) Run(ctx context.Context) error {
 		steps.set(ctx, leading, r.takeSteps)
 		exchanges.set(ctx, leading, r.keepExchanging)
 		follower.set(ctx, following, r.cfg.Follow)
+		faults.set(ctx, following, r.watchFaults)
 		if !pause(ctx, changed, poll) {
 			return nil
 		}
@@ -101,7 +103,7 @@ func (r *Roles) log(was, is summary, peer string) {
 	log := r.cfg.Logger.With("role", role, "generation", is.generation, "serving", !is.closed, "switchover", is.switching, "peer", peer)
 	switch {
 	case is.role == pair.Fenced && !is.switching:
-		log.Warn("cluster is fenced because its peer was promoted; run backup --unreplicated, and then follow --overwrite")
+		log.Warn("cluster is fenced because its peer was promoted; run failback to make it the standby")
 	case is.role != was.role:
 		log.Info("standby role changed")
 	default:

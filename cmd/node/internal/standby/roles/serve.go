@@ -59,10 +59,14 @@ func (r *Roles) serveExchange(ctx context.Context, request io.Reader) (response 
 	if report, ok := forgotten.Fence(e.Report, r.cfg.Cluster.ID()); ok {
 		return exchange{Report: report}, nil
 	}
+	if err := r.noteFormerPromotion(ctx, e.Report); err != nil {
+		return response, err
+	}
 	s, err := r.reconcile(context.WithoutCancel(ctx), e.Report)
 	if err != nil {
 		return response, err
 	}
+	r.storeFaults(ctx, &s, e.Faults)
 	response.Report, response.CallError, response.Level = s.Report(r.cfg.Cluster.ID()), s.Peer.CallError, r.cfg.Cluster.Level()
 	if e.CallBack {
 		if _, err := r.ask(ctx, s, false); err != nil {
@@ -71,6 +75,18 @@ func (r *Roles) serveExchange(ctx context.Context, request io.Reader) (response 
 		response.Uncopied = r.cfg.Checker.describeUncopied(ctx, s.LocalUsers)
 	}
 	return response, nil
+}
+
+// noteFormerPromotion records the promotion of a standby that this cluster has forgotten; see pair.Former.
+func (r *Roles) noteFormerPromotion(ctx context.Context, report pair.Report) error {
+	if local := r.cfg.Store.Get(); !local.NoteFormerPromotion(report) {
+		return nil
+	}
+	_, err := r.update(ctx, func(s *pair.State) (bool, error) { return s.NoteFormerPromotion(report), nil })
+	if err == nil {
+		r.cfg.Logger.Warn("the forgotten standby was promoted, so both clusters accept clients; run doctor for the remedy")
+	}
+	return err
 }
 
 func (r *Roles) serveOffer(ctx context.Context, request io.Reader) (a pair.Acceptance, err error) {

@@ -26,8 +26,9 @@ const (
 
 // request names the promotion that fenced the caller.
 type request struct {
-	Pair       string `json:"pair"`
-	Generation uint64 `json:"generation"`
+	Pair         string `json:"pair"`
+	Generation   uint64 `json:"generation"`
+	SwitchedOver bool   `json:"switched_over,omitempty"` // see pair.State.PromotedCopy
 }
 
 // The response is a header and its positions, in little-endian byte order.
@@ -80,7 +81,7 @@ func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Resp
 // them. The caller then saves whole queues, which repeats messages but loses none.
 func (s Server) positions(ctx context.Context, r request) (positions []position, point time.Time, err error) {
 	p, err := s.Store.Current(ctx)
-	shift, point, ok := p.PromotedCopy(r.Pair, r.Generation)
+	shift, point, ok := p.PromotedCopy(r.Pair, r.Generation, r.SwitchedOver)
 	if err != nil || !ok {
 		return nil, time.Time{}, err
 	}
@@ -96,7 +97,7 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 		}
 	}
 	p, err = s.Store.Current(ctx)
-	if _, _, ok := p.PromotedCopy(r.Pair, r.Generation); err != nil || !ok { // a later promotion would have replaced the positions
+	if _, _, ok := p.PromotedCopy(r.Pair, r.Generation, r.SwitchedOver); err != nil || !ok { // a later promotion would have replaced the positions
 		return nil, time.Time{}, err
 	}
 	return positions, point, nil
@@ -106,31 +107,35 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 type Copied struct {
 	Positions     map[queue.ID]queue.Position // by the fenced cluster's IDs; a queue that is missing was not copied, or was deleted since
 	RecoveryPoint time.Time                   // zero if the new primary has no positions
+	Fenced        pair.State                  // the state of the fenced cluster when it asked
 }
 
-// Ask returns the positions that the new primary reports for the given queues of this fenced cluster.
+// Ask returns the positions that the new primary reports for the given queues of this fenced cluster. It alone decides which messages
+// count as copied, for both backup --unreplicated and failback. While the cluster stays fenced, a queue's position must not change.
 func Ask(ctx context.Context, store Store, caller standby.Caller, queues []queue.ID) (Copied, error) {
 	p, err := store.Current(ctx)
 	if err != nil {
 		return Copied{}, err
 	}
 	if p.Role != pair.Fenced {
-		return Copied{}, fmt.Errorf("%w: only a fenced cluster has unreplicated messages, and this one is not fenced; "+
-			"run the command on the old primary once standby_status shows it as fenced, or %s", standby.ErrConflict, fullBackup)
+		return Copied{}, standby.Conflict("%w, or %s", p.CheckFenced(), fullBackup)
 	}
-	if p.Switchover.Active {
-		return Copied{}, fmt.Errorf("%w: this cluster is fenced only for a switchover, which loses no messages; "+
-			"if the standby is lost, run promote --force here", standby.ErrConflict)
+	if err := p.CheckFenced(); err != nil {
+		return Copied{}, standby.Conflict("%w", err)
+	}
+	if p.NeverServed() {
+		return Copied{Fenced: p}, nil
 	}
 	copied, err := call(ctx, caller, &p, queues)
 	if err != nil {
 		return Copied{}, fmt.Errorf("cannot learn from the new primary which messages it has: %w; if that cannot be fixed, %s", err, fullBackup)
 	}
+	copied.Fenced = p
 	return copied, nil
 }
 
 func call(ctx context.Context, caller standby.Caller, p *pair.State, queues []queue.ID) (Copied, error) {
-	body, err := json.Marshal(request{p.ID, p.Generation})
+	body, err := json.Marshal(request{p.ID, p.Generation, p.SwitchedOver()})
 	if err != nil {
 		return Copied{}, err
 	}

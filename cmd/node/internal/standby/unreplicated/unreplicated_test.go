@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -59,7 +60,7 @@ func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte)
 func TestPositionsHaveTheFencedClustersIDs(t *testing.T) {
 	w := newWorld()
 	got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1, 3, 4})
-	want := Copied{RecoveryPoint: time.UnixMilli(5000), Positions: map[queue.ID]queue.Position{
+	want := Copied{Fenced: w.fenced.State, RecoveryPoint: time.UnixMilli(5000), Positions: map[queue.ID]queue.Position{
 		1: {Next: 1, Scheduled: 7, DeadLetter: 8}, 3: {Next: 3, Scheduled: 7, DeadLetter: 8},
 	}}
 	if err != nil || !reflect.DeepEqual(got, want) {
@@ -110,6 +111,57 @@ func TestPositionsOutliveThePair(t *testing.T) {
 	if got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{3}); err != nil || got.Positions[3].Next != 3 {
 		t.Errorf("got %+v, %v", got, err)
 	}
+}
+
+func TestAReopenedPrimarysPositionsCountOnlyAfterACompletedSwitchover(t *testing.T) {
+	for forced, want := range map[bool]int{false: 1, true: 0} {
+		w := newWorld()
+		w.primary.Promotion.FromStandby = false
+		w.fenced.Promotion = pair.Promotion{At: time.UnixMilli(6000), FromStandby: true, Forced: forced}
+		if got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1}); err != nil || len(got.Positions) != want {
+			t.Errorf("forced: %t: got %+v, %v", forced, got, err)
+		}
+	}
+}
+
+func TestTheBackupIDChangesOnlyWithTheMessages(t *testing.T) {
+	id := func(change func(*Copied), recoveryEpochs map[uint64]uint64) [16]byte {
+		c := Copied{Fenced: newWorld().fenced.State, RecoveryPoint: time.UnixMilli(5000)}
+		change(&c)
+		return c.Origin(recoveryEpochs).BackupID
+	}
+	first := id(func(*Copied) {}, nil)
+	if id(func(c *Copied) { c.Fenced.Version++ }, map[uint64]uint64{4: 0}) != first {
+		t.Error("an unrelated write or a new queue group changed the ID")
+	}
+	for name, other := range map[string][16]byte{
+		"another pair":      id(func(c *Copied) { c.Fenced.ID = "q" }, nil),
+		"another fencing":   id(func(c *Copied) { c.Fenced.Epoch += 2 }, nil),
+		"no positions":      id(func(c *Copied) { c.RecoveryPoint = time.Time{} }, nil),
+		"a forced recovery": id(func(*Copied) {}, map[uint64]uint64{4: 1}),
+	} {
+		if other == first {
+			t.Errorf("%s has the same ID", name)
+		}
+	}
+}
+
+func TestABackupWaitsUntilItsGroupsHaveFrozen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, frozenAt := Copied{Fenced: pair.State{Epoch: 3}}, time.Now().Add(20*time.Second)
+		status := func(context.Context, uint64, uint64) (s round.GroupStatus, err error) {
+			if s.Frozen, s.Epoch = true, 1; !time.Now().Before(frozenAt) {
+				s.Epoch = 3
+			}
+			return s, nil
+		}
+		if err := c.AwaitFrozen(t.Context(), status, []uint64{7}); err == nil || !strings.Contains(err.Error(), "group 7 has not frozen") {
+			t.Errorf("got %v", err)
+		}
+		if err := c.AwaitFrozen(t.Context(), status, []uint64{7}); err != nil || time.Now().Before(frozenAt) {
+			t.Errorf("got %v at %v", err, time.Now())
+		}
+	})
 }
 
 func FuzzPositions(f *testing.F) {

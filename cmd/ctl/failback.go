@@ -1,0 +1,116 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/standby"
+)
+
+func failbackCommand() *command {
+	var acceptLoss, yes bool
+	return &command{
+		use: "failback [--accept-loss] [--yes]", section: standbySection, tools: inCtl, defaultTimeout: year,
+		short: "Brings this fenced cluster's unreplicated messages to the new primary, and makes this cluster its standby",
+		long: "Run it on the old primary after a forced promotion. The messages that were never copied are appended to the new primary's " +
+			"queues, and flagged as redelivered. Only when the new primary has confirmed all of them does a new copy replace this cluster's data. " +
+			"If the command is interrupted, run it again. It continues where it stopped.\n\n" +
+			"The command lists the definitions, users and permissions that differ between the clusters. The new primary keeps its own. " +
+			"It is refused (exit code 69) if the messages would exceed a length limit or a quota on the new primary. " +
+			"On a terminal, it asks for confirmation. --dry-run shows what it would do, and stops there.",
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&acceptLoss, "accept-loss", false, "proceed although the new primary would drop messages or refuse publishers")
+			f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+		},
+		run: func(c *call, _ []string) error { return failback(c, acceptLoss, yes) },
+	}
+}
+
+func failback(c *call, acceptLoss, yes bool) error {
+	c.node.Dry = nil // the preview is a POST request, and a dry run sends no other
+	preview, err := requestFailback(c, standby.FailbackRequest{DryRun: true})
+	if err != nil {
+		return err
+	}
+	if preview.Status.Role == roleStandby {
+		return printFailback(c, preview, "This cluster is already the standby of "+peerOf(preview.Status)+". Nothing was changed.")
+	}
+	warn, plan := c.out.distinctWarnings(), "Would bring "+describeFailback(preview)+", and then replace this cluster's data with a new copy."
+	for _, text := range preview.Warnings {
+		warn(text)
+	}
+	if len(preview.Losses) > 0 && !acceptLoss {
+		text := "The fail-back would lose messages or refuse publishers, so nothing was changed." + bullets(preview.Losses) +
+			"\nConsume messages or raise the limits on the new primary, or pass --accept-loss."
+		if c.dryRun {
+			text = plan + describeDifferences(preview.Differences) + "\n" + text
+		}
+		return &failure{code: exitUnavailable, text: text, json: failbackJSON{"error", text, c.dryRun, preview}}
+	}
+	for _, text := range preview.Losses {
+		warn(text)
+	}
+	if c.dryRun {
+		return printFailback(c, preview, plan+describeDifferences(preview.Differences))
+	}
+	if !yes && isTerminal(c.tool.In) {
+		fmt.Fprintln(c.out.stderr, printable(plan+describeDifferences(preview.Differences)))
+		if err := c.confirm(false, "Fail back?"); err != nil {
+			return err
+		}
+	}
+	c.out.banner("Failing back ...")
+	done, err := requestFailback(c, standby.FailbackRequest{AcceptLoss: acceptLoss})
+	if _, responded := errors.AsType[*control.Refusal](err); err != nil && !responded {
+		// The node may have finished, and then the next run has no differences to show.
+		text := fmt.Sprintf("The fail-back was interrupted: %v. Run the command again to continue.", err) + describeDifferences(preview.Differences)
+		return &failure{code: c.failureOf(err).code, text: text, json: failbackJSON{"error", text, false, preview}}
+	} else if err != nil {
+		return err
+	}
+	for _, text := range append(done.Warnings, done.Losses...) {
+		warn(text)
+	}
+	return printFailback(c, done, "Brought "+describeFailback(done)+"."+describeDifferences(done.Differences)+
+		"\nThis cluster is now the standby. When standby_status shows the state following, switchover makes it the primary again.")
+}
+
+func requestFailback(c *call, request standby.FailbackRequest) (report standby.Failback, err error) {
+	err = c.node.Post(c.ctx, standbyPath+"/failback", request, &report)
+	if refusedWith(err, http.StatusNotFound) != nil {
+		err = &failure{code: exitUnavailable, text: "This node runs a release without failback. Upgrade it, or " + standby.ManualFailback + "."}
+	}
+	return report, err
+}
+
+type failbackJSON struct {
+	Outcome string `json:"result"`
+	Message string `json:"message"`
+	DryRun  bool   `json:"dry_run,omitempty"`
+	standby.Failback
+}
+
+func printFailback(c *call, report standby.Failback, text string) error {
+	return c.out.print(text, failbackJSON{"ok", text, c.dryRun, report})
+}
+
+func describeFailback(r standby.Failback) string {
+	text := fmt.Sprintf("%d message(s) in %d queue(s) to %s", r.Messages, r.Queues, peerOf(r.Status))
+	if r.AlreadyComplete > 0 {
+		text += fmt.Sprintf(", including %d queue(s) that an earlier run has finished", r.AlreadyComplete)
+	}
+	return text
+}
+
+// describeDifferences returns "" if there are none, and otherwise starts a new line.
+func describeDifferences(differences []string) string {
+	if len(differences) == 0 {
+		return ""
+	}
+	return "\nThe new primary keeps its own definitions. If the old primary has made one of these changes, repeat it on the new primary:" +
+		bullets(differences)
+}

@@ -1,0 +1,64 @@
+package ctl
+
+import (
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestFailbackPreviewsBeforeItChangesAnything(t *testing.T) {
+	const (
+		post    = "POST /api/standby/failback"
+		plain   = `{"status":{"role":"fenced"},"queues":1,"messages":3,"differences":["user \"eve\" exists only on the new primary"]}`
+		evicts  = `{"status":{"role":"fenced"},"losses":["prices would drop"]}`
+		already = `{"status":{"role":"standby"}}`
+	)
+	for _, c := range []struct {
+		args, response, change string
+		code                   int
+		once                   string
+	}{
+		{"--dry-run", plain, "", 0, "Would bring 3 message(s) in 1 queue(s)"},
+		{"", plain, `{}`, 0, `user "eve" exists only on the new primary`},
+		{"--dry-run", evicts, "", exitUnavailable, "prices would drop"},
+		{"--yes", evicts, "", exitUnavailable, "--accept-loss"},
+		{"--accept-loss", evicts, `{"accept_loss":true}`, 0, "Warning: prices would drop"},
+		{"", already, "", 0, "already the standby"},
+		{"", `404 {"reason":"Not Found"}`, "", exitUnavailable, "backup --unreplicated"},
+	} {
+		f := &fake{answers: map[string]string{post: c.response}}
+		r := run(t, f.serve(t), strings.Fields("failback "+c.args)...)
+		want := []string{post + ` {"dry_run":true}`}
+		if c.change != "" {
+			want = append(want, post+" "+c.change)
+		}
+		posts := slices.DeleteFunc(f.asked, func(line string) bool { return strings.HasPrefix(line, "GET ") })
+		if r.code != c.code || strings.Count(r.err+r.out, c.once) != 1 || !slices.Equal(posts, want) {
+			t.Errorf("%s: %+v after %q, want code %d and %q after %q", c.args, r, posts, c.code, c.once, want)
+		}
+	}
+}
+
+func TestOptionsThatRelease040DoesNotNeedAreLeftOut(t *testing.T) {
+	node := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		switch text := string(body) + r.URL.RawQuery; {
+		case strings.Contains(text, "force"), strings.Contains(text, "dry_run"), strings.Contains(text, "allow_incomplete"):
+			http.Error(w, `{"reason":"unknown field"}`, http.StatusBadRequest)
+		case r.URL.Path == "/api/warren/backup":
+			http.Error(w, `{"reason":"got `+text+`."}`, http.StatusServiceUnavailable)
+		case r.Method == http.MethodPost:
+			_, _ = io.WriteString(w, promotedJSON)
+		default:
+			_, _ = io.WriteString(w, followingJSON)
+		}
+	}))
+	if r := run(t, node, "switchover", "--force"); r.code != 0 {
+		t.Errorf("switchover: %+v", r)
+	}
+	if r := run(t, node, "backup", "-", "--allow-incomplete", "--vhost", "v"); !strings.Contains(r.err, "got vhost=v.") {
+		t.Errorf("backup: %+v", r)
+	}
+}

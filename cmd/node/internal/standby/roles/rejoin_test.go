@@ -1,0 +1,122 @@
+package roles
+
+import (
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
+
+// withLimitedPair calls test when b follows a with a maximum lag, at level 6.
+func withLimitedPair(t *testing.T, test func(t *testing.T, a, b *site)) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		a.level.Store(level.Sixth)
+		b.level.Store(level.Sixth)
+		r := b.request()
+		r.MaxLagSeconds = 5
+		b.mustFollow(t, r)
+		test(t, a, b)
+	})
+}
+
+// must fails the test if a command has failed, and otherwise lets the clusters exchange their roles.
+func (s *site) must(t *testing.T, command func() (standby.Status, error)) standby.Status {
+	t.Helper()
+	if _, err := command(); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(3 * time.Second)
+	return standby.Describe(s.Get(), time.Now())
+}
+
+func (s *site) mustPromote(t *testing.T) {
+	t.Helper()
+	s.must(t, func() (standby.Status, error) { return s.Promote(t.Context(), standby.PromoteRequest{Force: true}) })
+}
+
+func TestRejoinKeepsTheSettingsAndRefusesAnotherFencing(t *testing.T) {
+	withLimitedPair(t, func(t *testing.T, a, b *site) {
+		b.mustPromote(t)
+		earlier := a.Get()
+		a.mustPromote(t)
+		b.mustPromote(t)
+		_, err := a.Rejoin(t.Context(), earlier, "", "")
+		refused(t, err, "changed meanwhile")
+		status := a.must(t, func() (standby.Status, error) { return a.Rejoin(t.Context(), a.Get(), "", "") })
+		if status.State != standby.Following || status.MaxLagSeconds != 5 || b.Get().Peer.URLs[0] != "http://a" {
+			t.Errorf("a has %+v, and b has the peer %+v", status, b.Get().Peer)
+		}
+	})
+}
+
+func TestASuspendedMaxLagUnblocksPublishersAndKeepsFencing(t *testing.T) {
+	withLimitedPair(t, func(t *testing.T, a, b *site) {
+		b.noRounds.Store(true)
+		time.Sleep(10 * time.Second)
+		for _, suspended := range []bool{true, false, true} {
+			status := a.must(t, func() (standby.Status, error) { return a.SuspendMaxLag(t.Context(), suspended) })
+			if status.PublishersBlocked == suspended || status.MaxLagSuspended != suspended {
+				t.Errorf("suspended: %t: %+v", suspended, status)
+			}
+		}
+		_, err := b.SuspendMaxLag(t.Context(), true)
+		refused(t, err, "on the primary")
+		b.mustPromote(t)
+		a.expect(t, pair.Fenced, standby.Diverged)
+		if a.mustPromote(t); a.Get().MaxLagSuspended {
+			t.Error("the suspension has outlasted a change of roles")
+		}
+		a.level.Store(int64(level.Fifth))
+		_, err = a.SuspendMaxLag(t.Context(), true)
+		refused(t, err, "level")
+	})
+}
+
+func TestAForgottenStandbysPromotionIsReportedAndFencesNothing(t *testing.T) {
+	withLimitedPair(t, func(t *testing.T, a, b *site) {
+		forget := func() (standby.Status, error) { return a.Forget(t.Context()) }
+		a.must(t, forget)
+		if a.must(t, forget).FormerStandbyPromoted {
+			t.Error("a standby was reported as promoted")
+		}
+		b.mustPromote(t)
+		if status := standby.Describe(a.Get(), time.Now()); !status.FormerStandbyPromoted || !status.Serving {
+			t.Errorf("after the promotion: %+v", status)
+		}
+		if a.must(t, forget).FormerStandbyPromoted {
+			t.Error("forget_standby has not ended the report")
+		}
+	})
+}
+
+func TestAStandbyWithoutARecoveryPointCanBeOpened(t *testing.T) {
+	withSites(t, func(t *testing.T, _, b *site) {
+		b.noRounds.Store(true)
+		b.mustFollow(t, b.request())
+		_, err := b.Forget(t.Context())
+		refused(t, err, "--allow-incomplete")
+		_, err = b.Promote(t.Context(), standby.PromoteRequest{Force: true})
+		refused(t, err, "--allow-incomplete")
+		b.must(t, func() (standby.Status, error) {
+			return b.Promote(t.Context(), standby.PromoteRequest{Force: true, AllowIncomplete: true})
+		})
+		b.expect(t, pair.Primary, standby.Diverged)
+		s := b.Get()
+		if _, _, ok := s.PromotedCopy(s.ID, s.Generation, true); ok {
+			t.Error("the positions of an incomplete copy count")
+		}
+	})
+}
+
+func TestThePrimaryLearnsOfItsStandbysFaults(t *testing.T) {
+	withLimitedPair(t, func(t *testing.T, a, b *site) {
+		for _, want := range []string{"disk", ""} {
+			b.ownFaults.Store(&want)
+			if time.Sleep(2 * faultsInterval); a.Get().Peer.Faults != want {
+				t.Errorf("the primary has %q, want %q", a.Get().Peer.Faults, want)
+			}
+		}
+	})
+}

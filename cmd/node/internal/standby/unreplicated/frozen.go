@@ -1,0 +1,56 @@
+package unreplicated
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+const (
+	freezeTimeout = 15 * time.Second
+	freezePoll    = 50 * time.Millisecond
+)
+
+// StatusFunc is round.Groups.Status.
+type StatusFunc func(ctx context.Context, group, since uint64) (round.GroupStatus, error)
+
+// AwaitFrozen returns when the given queue groups have frozen. Until then, two backups with the same ID could differ, and a resumed
+// restore would skip the wrong messages.
+func (c *Copied) AwaitFrozen(ctx context.Context, status StatusFunc, groups []uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
+	defer cancel()
+	for _, group := range groups {
+		for {
+			s, err := status(ctx, group, math.MaxUint64) // no queue has changed after that index
+			if err == nil && s.Frozen && s.Epoch >= c.Fenced.Epoch {
+				break
+			}
+			if wait.Sleep(ctx, freezePoll) {
+				continue
+			}
+			if err != nil {
+				return fmt.Errorf("cannot reach queue group %d; check that a majority of its replicas is running: %w", group, err)
+			}
+			return fmt.Errorf("queue group %d has not frozen yet; try again in a few seconds", group)
+		}
+	}
+	return nil
+}
+
+// Origin identifies the unreplicated messages. The ID changes with anything that can change them: another fencing, the loss of the
+// positions, or a forced recovery of this cluster, whose groups have the given recovery epochs.
+func (c *Copied) Origin(recoveryEpochs map[uint64]uint64) standby.Origin {
+	recoveries := uint64(0)
+	for _, epoch := range recoveryEpochs {
+		recoveries += epoch
+	}
+	s := &c.Fenced
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %d %d %d", s.ID, s.Generation, s.Epoch, c.RecoveryPoint.UnixMilli(), recoveries))
+	return standby.Origin{BackupID: [16]byte(sum[:16]), NeverServed: s.NeverServed()}
+}

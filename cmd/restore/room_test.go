@@ -1,0 +1,138 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/internal/standby"
+)
+
+// fullNode serves the reads of a dry run. Each of its queues has 5 messages of 10 bytes.
+type fullNode struct {
+	answers map[string]string // by the start of the path
+	loaded  uint64
+}
+
+func (n fullNode) Exchange(_ context.Context, method, path string, _ http.Header, body io.Reader) ([]byte, error) {
+	if method == http.MethodPost {
+		var request restore.Request
+		var report restore.Report
+		err := json.NewDecoder(body).Decode(&request)
+		for _, q := range request.Queues {
+			status := restore.Status{Name: q.Name, State: restore.Partial, Loaded: n.loaded}
+			if !q.Append {
+				status.State = restore.Occupied
+			}
+			report.Queues = append(report.Queues, status)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(report)
+	}
+	for _, answers := range []map[string]string{n.answers, {"/api/standby": "{}", "/api/queues/": `{"messages":5,"message_bytes":50}`}} {
+		for prefix, text := range answers {
+			if strings.HasPrefix(path, prefix) {
+				return []byte(text), nil
+			}
+		}
+	}
+	return []byte("[]"), nil
+}
+
+// fourMessages returns a backup in which "q" has 4 unreplicated messages of 10 bytes, which are a minute old and belong to the user "u".
+func fourMessages(t *testing.T, definitions string, kind backup.Kind) io.ReadSeeker {
+	var file bytes.Buffer
+	w, err := backup.NewWriter(&file, backup.Header{Definitions: standby.MarkUnreplicated([]byte(definitions))})
+	must(t, err)
+	must(t, w.Write(&backup.Queue{VHost: "/", Name: "q", Kind: kind, NextSeq: 5, Queued: 4}))
+	m := queue.Message{Body: make([]byte, 10), TTL: queue.NoTTL, Extensions: queue.Extensions{}.AppendOwner(queue.OwnerOf("u"))}
+	for seq := range uint64(4) {
+		must(t, w.Write(&backup.Message{Message: m, State: backup.Queued, Seq: seq + 1, Enqueued: time.Now().Add(-time.Minute)}))
+	}
+	must(t, w.Close())
+	return bytes.NewReader(file.Bytes())
+}
+
+func TestAppendingNeedsRoom(t *testing.T) {
+	const (
+		quota   = `"value":{"max-stored-bytes":80},"usage":{"max-stored-bytes":50}}]`
+		expires = `"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead","x-message-ttl":`
+	)
+	for _, c := range []struct {
+		arguments    string
+		kind         backup.Kind
+		loaded       uint64
+		path, answer string
+		want         string
+	}{
+		{arguments: `"x-max-length":9`},
+		{arguments: `"x-max-length":8`, want: "would drop or dead-letter its oldest messages, because its 5 message(s) and 4 appended"},
+		{arguments: `"x-max-length":8`, loaded: 1},
+		{arguments: `"x-max-length-bytes":89`, want: "max-length-bytes of 89"},
+		{arguments: `"x-max-length":8,"x-overflow":"reject-publish"`, want: "would reject publishes"},
+		{arguments: `"x-queue-type":"stream","x-max-length-bytes":89`, kind: backup.KindStream, want: "would remove its oldest"},
+		{arguments: expires + "1000", want: `queue "dead"`},
+		{arguments: expires + "86400000"},
+		{kind: backup.KindHistory, want: "recent messages"},
+		{path: "/api/vhost-limits", answer: `[{"vhost":"/",` + quota, want: `virtual host "/" would be blocked`},
+		{path: "/api/user-limits", answer: `[{"user":"u",` + quota, want: `user "u" would be blocked`},
+		{path: "/api/user-limits", answer: `[{"user":"other",` + quota},
+		{arguments: `"x-max-length":9`, path: "/api/queues/", answer: `{}`, want: "is unknown"},
+	} {
+		definitions := `{"queues":[{"vhost":"/","name":"q","arguments":{` + c.arguments + `}},` +
+			`{"vhost":"/","name":"dead","arguments":{"x-max-length":8}}]}`
+		n := fullNode{answers: map[string]string{"/api/definitions": definitions}, loaded: c.loaded}
+		if c.path != "" {
+			n.answers[c.path] = c.answer
+		}
+		opts := Options{DryRun: true, Warn: func(string) {}, Progress: func(string, int64) {}}
+		_, err := Run(t.Context(), n, fourMessages(t, definitions, max(c.kind, backup.KindQueue)), opts)
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestDifferencesOmitWhatIsNotCopied(t *testing.T) {
+	saved, err := parseExport([]byte(`{"users":[{"name":"app","password_hash":"new"},{"name":"local","password_hash":"a"}],
+		"global_parameters":[{"name":"cluster_name","value":"east"}],"policies":[{"vhost":"/","name":"p"}],"queues":[{"vhost":"/","name":"q"}]}`))
+	must(t, err)
+	live, err := parseExport([]byte(`{"users":[{"name":"app","password_hash":"old"},{"name":"eve"},{"name":"local","password_hash":"b"}]}`))
+	must(t, err)
+	want := []string{`user "app" differs`, `user "eve" exists only on the new primary`, `policy "p" in virtual host "/" exists only on the old primary`}
+	if got := differences(saved, live, saved.definitions[len(saved.definitions)-1:], []string{"local"}); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSubscriptionsReturnUnlessTheClientHasReconnected(t *testing.T) {
+	const (
+		queues  = `{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"mqtt-subscription-cqos1"}]`
+		binding = `{"vhost":"/","source":"amq.topic","destination":"mqtt-subscription-cqos1","destination_type":"queue","routing_key":`
+		session = `[{"queue":"mqtt-subscription-cqos1",`
+	)
+	saved, err := parseExport([]byte(queues + `,"bindings":[` + binding + `"a","arguments":{"qos":1}},` + binding + `"b"}]}`))
+	must(t, err)
+	live, err := parseExport([]byte(queues + `,"bindings":[` + binding + `"a"}]}`))
+	must(t, err)
+	for sessions, want := range map[string]int{
+		`[]`: 1, session + `"disconnected_at":7}]`: 1, session + `"disconnected_at":8}]`: 0, session + `"connected":true}]`: 0,
+	} {
+		r, p := &run{node: fullNode{answers: map[string]string{"/api/warren/mqtt/sessions/": sessions}}}, &plan{}
+		must(t, r.planSubscriptions(t.Context(), p, saved, live, new(time.UnixMilli(7))))
+		if len(p.definitions) != want || (want > 0 && p.definitions[0].text("routing_key") != "b") {
+			t.Errorf("%s: the plan adds %v", sessions, p.definitions)
+		}
+	}
+}

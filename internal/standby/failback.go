@@ -1,0 +1,45 @@
+package standby
+
+import "errors"
+
+// ManualFailback describes the steps that replace failback if a cluster runs release 0.4.0.
+const ManualFailback = "run backup --unreplicated on the fenced cluster, restore that file on the new primary, " +
+	"and then run follow --overwrite on the fenced cluster"
+
+// ErrUnknownCall means that the peer runs a release without the requested call.
+var ErrUnknownCall = errors.New("the other cluster runs an older release")
+
+// FailbackRequest appends a fenced cluster's unreplicated messages to the new primary's queues, and then makes the cluster its standby.
+type FailbackRequest struct {
+	DryRun     bool `json:"dry_run,omitempty"`     // only report what would happen
+	AcceptLoss bool `json:"accept_loss,omitempty"` // proceed although Failback.Losses is not empty
+}
+
+// Failback is the response of POST /api/standby/failback. The counts include the work of earlier attempts.
+type Failback struct {
+	Status Status `json:"status"`
+
+	Queues          int    `json:"queues"`
+	Messages        uint64 `json:"messages"`
+	BodyBytes       uint64 `json:"body_bytes"`
+	AlreadyComplete int    `json:"already_complete"` // the queues that an earlier attempt has finished
+
+	// Losses says where messages are dropped or publishers are refused. Differences lists the definitions, users and permissions that
+	// differ between the clusters. The new primary's versions stay.
+	Losses      []string `json:"losses"`
+	Differences []string `json:"differences"`
+	Warnings    []string `json:"warnings"`
+}
+
+// Origin describes the source of a backup of unreplicated messages.
+type Origin struct {
+	// BackupID is the same in all backups of the same messages, so that a queue loads them only once.
+	BackupID [16]byte
+	// NeverServed is set if the cluster was fenced as a standby. It then has nothing of its own.
+	NeverServed bool
+}
+
+// OriginCapture is the optional part of a management.Capture that a management.UnreplicatedFunc returns.
+type OriginCapture interface {
+	Origin() Origin
+}
