@@ -50,7 +50,7 @@ func (o *followOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.ownCA, "own-cacert", "",
 		"PEM file of CA certificates with which the primary verifies this cluster (default: --from-cacert)")
 	f.Var((*secondsOrDuration)(&o.maxLag), "max-lag",
-		"lag, in seconds or such as 5m, at which the primary blocks publishers; at least 5s (default: never)")
+		"lag, in seconds or such as 5m, at which the primary blocks publishers; a value below 5s counts as 5s (default: never)")
 	f.BoolVar(&o.AllowPlaintext, "allow-plaintext", false,
 		"permit http:// URLs of other hosts, which send the password and all messages unencrypted")
 	f.BoolVar(&o.Overwrite, "overwrite", false, "replace this cluster's definitions, users and messages with the primary's")
@@ -177,6 +177,10 @@ func follow(c *call, o *followOptions, urls string) error {
 		if err := c.confirm(o.yes, question, o.URLs[0]); err != nil {
 			return err
 		}
+	}
+	if o.maxLag > 0 && o.maxLag < standby.MinMaxLag {
+		c.out.warn(fmt.Sprintf("--max-lag %v would block the publishers of a healthy pair, so the limit is %v", o.maxLag, standby.MinMaxLag))
+		o.MaxLagSeconds = standby.MinMaxLag.Seconds()
 	}
 	if err := c.node.Request(c.ctx, http.MethodPut, standbyPath, o.FollowRequest, &s); err != nil || c.dryRun {
 		return err

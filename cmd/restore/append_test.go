@@ -177,7 +177,7 @@ func TestAppendingDeclaresOnlyMissingQueues(t *testing.T) {
 	saved, err := parseExport([]byte(backedUp))
 	must(t, err)
 	q, x := restore.Name{VHost: "v", Name: "q"}, restore.Name{VHost: "v", Name: "x", Exchange: true}
-	for state, want := range map[restore.State]string{restore.Missing: "q", restore.Empty: "", restore.Partial: "", restore.Complete: ""} {
+	for state, want := range map[restore.State]string{restore.Missing: "v q", restore.Empty: "", restore.Partial: "", restore.Complete: ""} {
 		c := cluster{queues: map[restore.Name]restore.Status{q: {State: state}, x: {State: state}}}
 		p := makeAppendPlan(saved, []restore.Queue{{Name: q}, {Name: x}}, c)
 		if names(p.definitions) != want || len(p.bindings)+len(p.deletions)+len(p.login)+len(p.conflicts) > 0 {

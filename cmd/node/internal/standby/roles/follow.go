@@ -68,7 +68,7 @@ func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.F
 // newOffer checks everything that can be checked without the primary.
 func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.FollowRequest, caller string) (*offer, error) {
 	c := r.cfg.Cluster
-	maxLag, err := checkMaxLag(request.MaxLagSeconds, s.MaxLag)
+	maxLag, err := maxLagOf(request.MaxLagSeconds)
 	if err != nil {
 		return nil, err
 	}

@@ -32,8 +32,6 @@ func TestARefusedFollowChangesNeitherCluster(t *testing.T) {
 		"are required":          func(_, _ *site, r *request) { r.Password = "" },
 		"PEM":                   func(_, _ *site, r *request) { r.CACert = "x" },
 		"max_lag_seconds":       func(_, _ *site, r *request) { r.MaxLagSeconds = -1 },
-		"at least 5s":           func(_, _ *site, r *request) { r.MaxLagSeconds = 4.9 },
-		"lag of 1e-12 s":        func(_, _ *site, r *request) { r.MaxLagSeconds = 1e-12 },
 		"local users":           func(_, _ *site, r *request) { r.User = "guest" },
 		"follow itself":         func(_, _ *site, r *request) { r.URLs = []string{"http://b"} },
 		"a standby needs":       func(_, b *site, _ *request) { b.level.Add(-1) },
@@ -351,19 +349,12 @@ func TestSwitchoverFromAPrimaryAtALowerLevel(t *testing.T) {
 	})
 }
 
-func TestAPairMayRepeatAStoredMaxLagBelowTheMinimum(t *testing.T) {
+func TestAMaxLagBelowTheMinimumIsRaised(t *testing.T) {
 	withSites(t, func(t *testing.T, a, b *site) {
 		r := b.request()
-		r.MaxLagSeconds = standby.MinMaxLag.Seconds()
-		b.mustFollow(t, r)
-		if _, err := standby.Update(t.Context(), b, func(s *pair.State) error { s.MaxLag = time.Second; return nil }); err != nil {
-			t.Fatal(err)
-		}
-		r.MaxLagSeconds = 2
-		refused(t, errorOf(b.Follow(t.Context(), r, "")), "at least 5s")
-		r.Password, r.MaxLagSeconds = "new", 1
-		if b.mustFollow(t, r); a.Get().Peer.Password != "new" {
-			t.Errorf("the password has not changed: %+v", a.Get())
+		r.MaxLagSeconds = 1
+		if b.mustFollow(t, r); a.Get().MaxLag != standby.MinMaxLag || b.Get().MaxLag != standby.MinMaxLag {
+			t.Errorf("the clusters store %v and %v", a.Get().MaxLag, b.Get().MaxLag)
 		}
 	})
 }

@@ -90,13 +90,11 @@ func duration(field string, seconds float64) (time.Duration, error) {
 	return time.Duration(seconds * float64(time.Second)), nil
 }
 
-// checkMaxLag refuses a limit that a healthy pair would exceed. A pair that already stores such a limit may repeat it, because follow needs
-// all options again to change one. The primary does not check the minimum, because a standby of release 0.4.0 may offer less.
-func checkMaxLag(seconds float64, stored time.Duration) (time.Duration, error) {
+// maxLagOf raises a limit that a healthy pair would exceed to the minimum. Release 0.4.0 accepts such limits, so scripts may have them.
+func maxLagOf(seconds float64) (time.Duration, error) {
 	maxLag, err := duration("max_lag_seconds", seconds)
-	if err == nil && seconds > 0 && maxLag < standby.MinMaxLag && (stored == 0 || maxLag != stored) {
-		return 0, standby.Invalid("a maximum lag of %v s would block the publishers of a healthy pair; give at least %v, or 0 for no limit",
-			seconds, standby.MinMaxLag)
+	if err == nil && seconds > 0 {
+		maxLag = max(maxLag, standby.MinMaxLag)
 	}
 	return maxLag, err
 }
