@@ -24,7 +24,14 @@ const (
 )
 
 func standbyCommands() []*command {
-	return []*command{followCommand(), switchoverCommand(), promoteCommand(), failbackCommand(), suspendMaxLagCommand(), resumeMaxLagCommand(), forgetStandbyCommand(), {
+	return []*command{
+		followCommand(), switchoverCommand(), promoteCommand(), failbackCommand(),
+		suspendMaxLagCommand(), resumeMaxLagCommand(), forgetStandbyCommand(), standbyStatusCommand(),
+	}
+}
+
+func standbyStatusCommand() *command {
+	return &command{
 		use: "standby_status", section: standbySection, tools: inBoth,
 		short: "Shows this cluster's role, its peer and the standby's lag",
 		long: "Works on the primary and on the standby. The lag is the time since the recovery point: " +
@@ -43,7 +50,7 @@ func standbyCommands() []*command {
 			}
 			return c.out.print(describeStandby(s), s)
 		},
-	}}
+	}
 }
 
 func forgetStandbyCommand() *command {

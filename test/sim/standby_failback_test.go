@@ -113,8 +113,7 @@ func TestAStandbyThatNeverServedFailsBackWithNothing(t *testing.T) {
 		}
 		heal := p.cutLink()
 		p.Log("the switchover has ended:", <-ended)
-		_, err := p.east.site.Promote(p.Context())
-		p.check(err)
+		p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
 		p.east.client().Must(&wire.QueueDelete{Queue: "orders"})
 		heal()
 		p.check(p.west.site.AwaitRole(p.Context(), "fenced"))
@@ -128,5 +127,42 @@ func TestAStandbyThatNeverServedFailsBackWithNothing(t *testing.T) {
 		if got := p.contents(p.east, ""); len(got) > 0 {
 			p.Errorf("the deleted queue is back: %+v", got)
 		}
+	})
+}
+
+// The standby completes the switchover and serves a client, but the old primary does not learn of that and is reopened by force.
+func TestFailbackAfterASwitchoverThatThePrimaryMissedRepeatsNothing(t *testing.T) {
+	withStandby(t, func(p pairTest, _ *Script) {
+		ended := make(chan error, 1)
+		go func() {
+			ended <- p.west.site.JSON(p.Context(), 0, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{}, nil)
+		}()
+		for p.status(p.west).Role != "primary" {
+			time.Sleep(5 * time.Millisecond)
+		}
+		heal := p.cutLink()
+		p.check(<-ended)
+		if status := p.status(p.east); status.Role != "fenced" {
+			p.Fatalf("the link was cut too late: east has the role %s", status.Role)
+		}
+		p.west.client().fillQueue("orders", nil, "4")
+		p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
+		heal()
+		p.check(p.west.site.AwaitRole(p.Context(), "fenced"))
+		p.requestFailback(p.west, standby.FailbackRequest{})
+		p.expectQueue(p.east, "orders", "1 2 3 4")
+	})
+}
+
+func TestAStandbyCanBeOpenedIfThePrimaryIsLostDuringAFailbacksCopy(t *testing.T) {
+	withStandby(t, func(p pairTest, s *Script) {
+		p.splitBrain(s)()
+		p.check(p.east.site.AwaitRole(p.Context(), "fenced"))
+		p.requestFailback(p.east, standby.FailbackRequest{})
+		p.west.kill()
+		p.expectRefusal(p.east, "a promotion", http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, "--allow-incomplete")
+		p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true, AllowIncomplete: true}, http.StatusOK)
+		p.east.client().fillQueue("new", nil, "1")
+		p.expectQueue(p.east, "new", "1")
 	})
 }

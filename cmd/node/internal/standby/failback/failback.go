@@ -125,7 +125,7 @@ func explain(result *restore.Result, err error) error {
 		for _, q := range result.Incomplete {
 			missing = append(missing, fmt.Sprintf("%v: %s", q.Name, cmp.Or(q.Reason, fmt.Sprintf("%d of %d messages", q.Loaded, q.Messages))))
 		}
-		return standby.Conflict("the new primary has not taken everything: %s. %s", quote(missing), kept)
+		return fmt.Errorf("the new primary has not taken everything: %s. %s", quote(missing), kept)
 	}
 	return fmt.Errorf("the fail-back is incomplete: %w. %s", err, kept)
 }

@@ -2,6 +2,7 @@ package roles
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,20 +12,29 @@ import (
 )
 
 const (
-	// faultsInterval is how often a standby assesses its health for the primary.
-	faultsInterval = 5 * time.Second
+	// faultsInterval is how often a standby assesses its health for the primary. While it has faults, it does so every recheckInterval.
+	faultsInterval  = 5 * time.Second
+	recheckInterval = 2 * time.Second
 	// maxFaults limits the bytes of pair.Peer.Faults.
 	maxFaults = 256
 )
 
-// watchFaults runs on a standby's meta leader, whose exchanges pass the result on.
+// watchFaults runs on a standby's meta leader, whose exchanges pass the result on. It reports only what two assessments in a row
+// have found, because an election or a restart is no fault.
 func (r *Roles) watchFaults(ctx context.Context) {
 	defer r.faults.Store(nil)
+	var previous []string
 	for {
 		limited, cancel := context.WithTimeout(ctx, exchangeTimeout)
-		r.faults.Store(new(r.cfg.Faults(limited)))
+		found := strings.Fields(r.cfg.Faults(limited))
 		cancel()
-		if !wait.Sleep(ctx, faultsInterval) {
+		lasting := slices.DeleteFunc(previous, func(code string) bool { return !slices.Contains(found, code) })
+		r.faults.Store(new(strings.Join(lasting, " ")))
+		interval := faultsInterval
+		if previous = found; len(found) > 0 {
+			interval = recheckInterval
+		}
+		if !wait.Sleep(ctx, interval) {
 			return
 		}
 	}
