@@ -1,11 +1,14 @@
 package ctl
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/control"
 )
 
 func TestFailbackPreviewsBeforeItChangesAnything(t *testing.T) {
@@ -60,5 +63,29 @@ func TestOptionsThatRelease040DoesNotNeedAreLeftOut(t *testing.T) {
 	}
 	if r := run(t, node, "backup", "-", "--allow-incomplete", "--vhost", "v"); !strings.Contains(r.err, "got vhost=v.") {
 		t.Errorf("backup: %+v", r)
+	}
+}
+
+func TestSwitchoverCanBeInterruptedAfterItsChecksHaveOutlastedTheTimeout(t *testing.T) {
+	untimed, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	timed, expire := context.WithCancel(untimed)
+	defer expire()
+	dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch body, _ := io.ReadAll(r.Body); {
+		case r.Method == http.MethodGet:
+			_, _ = io.WriteString(w, followingJSON)
+			return
+		case strings.Contains(string(body), "dry_run"):
+			expire()
+		default:
+			interrupt()
+		}
+		<-r.Context().Done()
+	}))
+	c := (&Tool{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}).newCall(expiring{untimed, timed}, switchoverCommand(), nil)
+	c.untimed, c.node.Client = untimed, control.NewClient(dir)
+	if err := switchover(c, false, true); err == nil || !strings.Contains(err.Error(), "was interrupted") {
+		t.Errorf("got %v", err)
 	}
 }

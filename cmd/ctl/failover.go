@@ -31,7 +31,8 @@ func switchoverCommand() *command {
 			"It is refused (exit code 69) if the standby has a resource alarm or unavailable messages. Other findings are warnings. " +
 			"On a terminal, it asks before it deletes queues or changes logins. --dry-run shows the checks, and stops there.\n\n" +
 			"If the switchover is not complete within --timeout, the standby gives up, and the primary accepts clients again once " +
-			"it learns that. If the link has failed, run promote --force on the primary to reopen it. The attempt begins when the lag is small. From then on, interrupting the command does not stop it, " +
+			"it learns that. If the link has failed, run promote --force on the primary to reopen it. " +
+			"The attempt begins when the lag is small. From then on, interrupting the command does not stop it, " +
 			"but --abort does.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&abort, "abort", false, "end a switchover that is in progress, and keep the roles")
