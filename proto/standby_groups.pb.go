@@ -26,14 +26,15 @@ const (
 type StandbyStep int32
 
 const (
-	StandbyStep_STANDBY_STEP_UNKNOWN   StandbyStep = 0
-	StandbyStep_STANDBY_STEP_START     StandbyStep = 1
-	StandbyStep_STANDBY_STEP_CUT       StandbyStep = 2
-	StandbyStep_STANDBY_STEP_SELECT    StandbyStep = 3
-	StandbyStep_STANDBY_STEP_ADDITIONS StandbyStep = 4
-	StandbyStep_STANDBY_STEP_REMOVALS  StandbyStep = 5
-	StandbyStep_STANDBY_STEP_STATUS    StandbyStep = 6
-	StandbyStep_STANDBY_STEP_PROMOTED  StandbyStep = 7
+	StandbyStep_STANDBY_STEP_UNKNOWN      StandbyStep = 0
+	StandbyStep_STANDBY_STEP_START        StandbyStep = 1
+	StandbyStep_STANDBY_STEP_CUT          StandbyStep = 2
+	StandbyStep_STANDBY_STEP_SELECT       StandbyStep = 3
+	StandbyStep_STANDBY_STEP_ADDITIONS    StandbyStep = 4
+	StandbyStep_STANDBY_STEP_REMOVALS     StandbyStep = 5
+	StandbyStep_STANDBY_STEP_STATUS       StandbyStep = 6
+	StandbyStep_STANDBY_STEP_PROMOTED     StandbyStep = 7
+	StandbyStep_STANDBY_STEP_POSITIONS_AT StandbyStep = 8
 )
 
 // Enum value maps for StandbyStep.
@@ -47,16 +48,18 @@ var (
 		5: "STANDBY_STEP_REMOVALS",
 		6: "STANDBY_STEP_STATUS",
 		7: "STANDBY_STEP_PROMOTED",
+		8: "STANDBY_STEP_POSITIONS_AT",
 	}
 	StandbyStep_value = map[string]int32{
-		"STANDBY_STEP_UNKNOWN":   0,
-		"STANDBY_STEP_START":     1,
-		"STANDBY_STEP_CUT":       2,
-		"STANDBY_STEP_SELECT":    3,
-		"STANDBY_STEP_ADDITIONS": 4,
-		"STANDBY_STEP_REMOVALS":  5,
-		"STANDBY_STEP_STATUS":    6,
-		"STANDBY_STEP_PROMOTED":  7,
+		"STANDBY_STEP_UNKNOWN":      0,
+		"STANDBY_STEP_START":        1,
+		"STANDBY_STEP_CUT":          2,
+		"STANDBY_STEP_SELECT":       3,
+		"STANDBY_STEP_ADDITIONS":    4,
+		"STANDBY_STEP_REMOVALS":     5,
+		"STANDBY_STEP_STATUS":       6,
+		"STANDBY_STEP_PROMOTED":     7,
+		"STANDBY_STEP_POSITIONS_AT": 8,
 	}
 )
 
@@ -95,7 +98,7 @@ type StandbyRequest struct {
 	Since     uint64                 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
 	Positions []*StandbyPosition     `protobuf:"bytes,5,rep,name=positions,proto3" json:"positions,omitempty"`
 	// Release 0.4.0 ignores these fields.
-	Copied        *StandbyPoint `protobuf:"bytes,6,opt,name=copied,proto3" json:"copied,omitempty"` // for the cut
+	Copied        *StandbyPoint `protobuf:"bytes,6,opt,name=copied,proto3" json:"copied,omitempty"` // for the cut, and for STANDBY_STEP_POSITIONS_AT
 	Share         uint64        `protobuf:"varint,7,opt,name=share,proto3" json:"share,omitempty"`  // for the additions; 0 means all
 	Early         uint32        `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`  // for the removals: a round.Early
 	unknownFields protoimpl.UnknownFields
@@ -732,7 +735,7 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\n" +
 	"flow_count\x18\x05 \x01(\rR\tflowCount\x12\x14\n" +
 	"\x05flows\x18\x06 \x01(\fR\x05flows\x12\x1a\n" +
-	"\bretained\x18\a \x03(\rR\bretained*\xd9\x01\n" +
+	"\bretained\x18\a \x03(\rR\bretained*\xf8\x01\n" +
 	"\vStandbyStep\x12\x18\n" +
 	"\x14STANDBY_STEP_UNKNOWN\x10\x00\x12\x16\n" +
 	"\x12STANDBY_STEP_START\x10\x01\x12\x14\n" +
@@ -741,7 +744,8 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\x16STANDBY_STEP_ADDITIONS\x10\x04\x12\x19\n" +
 	"\x15STANDBY_STEP_REMOVALS\x10\x05\x12\x17\n" +
 	"\x13STANDBY_STEP_STATUS\x10\x06\x12\x19\n" +
-	"\x15STANDBY_STEP_PROMOTED\x10\a2\xd3\x01\n" +
+	"\x15STANDBY_STEP_PROMOTED\x10\a\x12\x1d\n" +
+	"\x19STANDBY_STEP_POSITIONS_AT\x10\b2\xd3\x01\n" +
 	"\rStandbyGroups\x12A\n" +
 	"\aCapture\x12\x19.warren.v1.StandbyRequest\x1a\x17.warren.v1.StandbyReply(\x010\x01\x12>\n" +
 	"\x06Status\x12\x19.warren.v1.StandbyRequest\x1a\x17.warren.v1.StandbyReply0\x01\x12?\n" +

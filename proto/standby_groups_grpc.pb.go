@@ -32,7 +32,7 @@ const (
 type StandbyGroupsClient interface {
 	// Capture runs a group's part of a round. It ends with the stream. Each step has one or more requests, and then one or more replies.
 	Capture(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StandbyRequest, StandbyReply], error)
-	// Status serves STANDBY_STEP_STATUS or STANDBY_STEP_PROMOTED.
+	// Status serves STANDBY_STEP_STATUS, STANDBY_STEP_PROMOTED or STANDBY_STEP_POSITIONS_AT.
 	Status(ctx context.Context, in *StandbyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StandbyReply], error)
 	// Propose commits a batch. It ignores PublishRequest.seq.
 	Propose(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*StandbyResults, error)
@@ -94,7 +94,7 @@ func (c *standbyGroupsClient) Propose(ctx context.Context, in *PublishRequest, o
 type StandbyGroupsServer interface {
 	// Capture runs a group's part of a round. It ends with the stream. Each step has one or more requests, and then one or more replies.
 	Capture(grpc.BidiStreamingServer[StandbyRequest, StandbyReply]) error
-	// Status serves STANDBY_STEP_STATUS or STANDBY_STEP_PROMOTED.
+	// Status serves STANDBY_STEP_STATUS, STANDBY_STEP_PROMOTED or STANDBY_STEP_POSITIONS_AT.
 	Status(*StandbyRequest, grpc.ServerStreamingServer[StandbyReply]) error
 	// Propose commits a batch. It ignores PublishRequest.seq.
 	Propose(context.Context, *PublishRequest) (*StandbyResults, error)

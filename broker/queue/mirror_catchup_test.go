@@ -2,6 +2,7 @@ package queue
 
 import (
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -285,5 +286,30 @@ func TestAStateFromASnapshotLacksTheEntriesThatFollowedIt(t *testing.T) {
 	}
 	if h := restored.Lineage(); !h.Contains(earlier) || h.Contains(g.state.Lineage().Last()) {
 		t.Errorf("the history is %+v", h)
+	}
+}
+
+func TestPositionsOfARestoredStateEndWithTheSharedHistory(t *testing.T) {
+	g := newLevel6Pair(t, Settings{}, Settings{Stream: true}, Settings{}).source
+	later := Message{TTL: NoTTL, Extensions: Extensions(nil).WithDue(MaxDue, "")}
+	fill := func() {
+		g.fill(1, 2, 10)
+		g.publish(1, later)
+		g.fill(2, 2, 10)
+		g.archive(2, 2)
+	}
+	fill()
+	g.fill(3, 1, 10)
+	disk, log := restored(t, g.state), slices.Clone(g.log)
+	fill()
+	copied := g.state.Lineage().Last()
+	if got := g.state.PositionsAt(copied); len(got) > 0 {
+		t.Errorf("without later messages, the positions are %+v", got)
+	}
+	g.state, g.log, g.elections = disk, log, 1
+	fill()
+	want := map[ID]Position{1: {Next: 3, Scheduled: 1}, 2: {Next: 3}}
+	if got := g.state.PositionsAt(copied); !reflect.DeepEqual(got, want) {
+		t.Errorf("the positions are %+v, want %+v", got, want)
 	}
 }

@@ -22,6 +22,7 @@ type siteGroup struct {
 	files      map[uint64][]StreamChunk
 	restoredAt uint64
 	reads      int
+	elections  uint64
 }
 
 func (g *siteGroup) commit(batch []byte) []Result {
@@ -31,7 +32,7 @@ func (g *siteGroup) commit(batch []byte) []Result {
 	}
 	commands, _ := Decode(batch)
 	g.log, *g.now = append(g.log, batch), g.now.Add(7*time.Millisecond)
-	results, _ := g.state.Apply(Entry{Index: g.index(), Term: 1, AppendedAt: *g.now, Commands: commands})
+	results, _ := g.state.Apply(Entry{Index: g.index(), Term: 1 + g.elections, AppendedAt: *g.now, Commands: commands})
 	return results
 }
 

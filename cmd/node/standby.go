@@ -43,7 +43,7 @@ func (b *builder) assembleStandby() {
 			})
 		},
 	})
-	b.unreplicated = b.unreplicatedCapture(caller, leaders.Status)
+	b.unreplicated = b.unreplicatedCapture(caller, leaders)
 	b.roles = roles.New(roles.Config{
 		Store: m.Pair(), Caller: caller, Cluster: pairedCluster{b, leaders}, DefaultUser: b.cfg.First.User, Follow: follow.Run,
 		Leftovers: b.gate.Leftovers,

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/unreplicated"
 	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // originCapture is a capture of unreplicated messages.
@@ -27,7 +28,7 @@ var _ standby.OriginCapture = originCapture{}
 func (c originCapture) Origin() standby.Origin { return c.origin }
 
 // unreplicatedCapture returns the function with which a fenced cluster captures the messages that its standby lacked.
-func (b *builder) unreplicatedCapture(caller standby.Caller, status unreplicated.StatusFunc) management.UnreplicatedFunc {
+func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Groups) management.UnreplicatedFunc {
 	return func(ctx context.Context, queues []*topology.Queue) (management.Capture, time.Time, error) {
 		ids, groups := make([]queue.ID, len(queues)), make([]uint64, len(queues))
 		for i, q := range queues {
@@ -38,14 +39,17 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, status unreplicated
 		if err != nil {
 			return nil, time.Time{}, err
 		}
-		origin := copied.Origin(b.recoveryEpochs())
-		if origin.NeverServed {
+		if copied.Fenced.NeverServed() {
 			queues, groups = nil, nil
 		}
-		slices.Sort(groups)
-		if err := copied.AwaitFrozen(ctx, status, slices.Compact(groups)); err != nil {
+		groups = slices.Compact(slices.Sorted(slices.Values(groups)))
+		if err := copied.AwaitFrozen(ctx, leaders.Status, groups); err != nil {
 			return nil, time.Time{}, err
 		}
+		if err := copied.LimitToSharedHistory(ctx, leaders.PositionsAt, groups); err != nil {
+			return nil, time.Time{}, err
+		}
+		origin := copied.Origin(b.recoveryEpochs())
 		c, err := b.captures.Capture(ctx, queues)
 		if err != nil {
 			return nil, time.Time{}, err

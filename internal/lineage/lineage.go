@@ -5,6 +5,7 @@ package lineage
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/internal/varint"
@@ -51,6 +52,21 @@ func (h *History) Contains(p Point) bool {
 		}
 	}
 	return p == Point{}
+}
+
+// Shared returns the index of the last entry that this history has in common with the one that ends at p. It also returns when the
+// earliest later term began, or math.MaxInt64 if there is none. A history that was restored from a copy has begun its own terms after p's.
+func (h *History) Shared(p Point) (index uint64, laterTerms int64) {
+	laterTerms = math.MaxInt64
+	own := slices.IndexFunc(h.terms, func(t Point) bool { return t.Term == p.Term && t.Began == p.Began })
+	for i, t := range h.terms {
+		if i <= own || (own < 0 && laterTerms == math.MaxInt64 && t.Term < p.Term && t.Began < p.Began) {
+			index = min(t.Index, p.Index)
+		} else {
+			laterTerms = min(laterTerms, t.Began)
+		}
+	}
+	return index, laterTerms
 }
 
 // Append encodes the history: terms uv, each as the differences from the previous one: term, time and index, all zigzag uv.

@@ -45,6 +45,13 @@ func TestACopyContainsExactlyTheEntriesFromBeforeIt(t *testing.T) {
 			}
 		}
 		for _, p := range lost {
+			last := shared[len(shared)-1]
+			if index, later := restored.Shared(p); index != last.Index || later <= lost[len(lost)-1].Began {
+				t.Fatalf("seed %d: the histories part after %d, at %d; want %+v", seed, index, later, last)
+			}
+			if index, _ := original.Shared(p); index != p.Index {
+				t.Fatalf("seed %d: the original shares %d with its own entry %+v", seed, index, p)
+			}
 			if restored.Contains(p) || !original.Contains(p) {
 				t.Fatalf("seed %d: only the original should have %+v", seed, p)
 			}

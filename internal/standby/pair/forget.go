@@ -3,7 +3,6 @@ package pair
 import (
 	"errors"
 	"fmt"
-	"time"
 )
 
 // Forgotten describes the last pair that was forgotten while it was diverged. Its other cluster may return and act as a primary.
@@ -64,21 +63,20 @@ func (f *Forgotten) Fence(r Report, clusterID string) (Report, bool) {
 	return Report{ID: f.ID, ClusterID: clusterID, Generation: f.Generation, Role: Primary, Forced: true, Shift: f.Shift}, true
 }
 
-// PromotedCopy returns the shift and the recovery point of the copy that was promoted by force in the given pair and generation. It
+// PromotedCopy returns the shift and the promotion of the copy that was promoted by force in the given pair and generation. It
 // returns false if there was no such copy, or if the queue groups may no longer have its positions.
 //
 // A primary that was reopened by force during a switchover counts as such a copy if the peer has completed that switchover, which
 // switchedOver says. The peer then began with exactly this cluster's messages and numbers.
-func (s *State) PromotedCopy(id string, generation uint64, switchedOver bool) (shift int64, point time.Time, ok bool) {
-	var p Promotion
+func (s *State) PromotedCopy(id string, generation uint64, switchedOver bool) (shift int64, p Promotion, ok bool) {
 	switch f := &s.Forgotten; {
 	case s.Role == Primary && id == s.ID && generation == s.Generation:
 		shift, p = s.Shift, s.Promotion
 	case id == f.ID && generation == f.Generation && s.Epoch == f.Epoch:
 		shift, p = f.Shift, f.Promotion
 	}
-	if !p.Forced || p.RecoveryPoint.IsZero() || !(p.FromStandby || switchedOver) {
-		return 0, time.Time{}, false
+	if !p.Forced || p.RecoveryPoint.IsZero() || (!p.FromStandby && !switchedOver) {
+		return 0, Promotion{}, false
 	}
-	return shift, p.RecoveryPoint, true
+	return shift, p, true
 }

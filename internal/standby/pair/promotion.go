@@ -77,7 +77,7 @@ func (s *State) ForcePromotion(now time.Time) error {
 	case s.Role == Standby && !s.Progress.Copied():
 		return errIncomplete
 	case s.Role == Standby:
-		p.FromStandby, p.RecoveryPoint, p.GivenUp = true, s.Progress.Point, s.Progress.GivenUp
+		p.FromStandby, p.RecoveryPoint, p.GivenUp, p.History = true, s.Progress.Point, s.Progress.GivenUp, s.Progress.History
 	case s.Switchover.Active:
 		p.RecoveryPoint = s.ClosedAt // see PromotedCopy
 	}

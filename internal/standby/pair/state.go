@@ -96,6 +96,8 @@ type Promotion struct {
 	FromStandby   bool      `json:"from_standby,omitempty"` // false if it was fenced, so that its queues were no copies
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
 	GivenUp       bool      `json:"given_up,omitempty"` // see Progress.GivenUp
+
+	History map[uint64]lineage.Point `json:"history,omitempty"` // see Progress.History
 }
 
 // Progress describes the copy. The standby's follower writes it, and the primary keeps what the standby last reported. Times are in

@@ -19,6 +19,8 @@ type Groups interface {
 	Status(ctx context.Context, group, since uint64) (GroupStatus, error)
 	// PromotedPositions returns the positions that the group's queues had at the latest forced promotion.
 	PromotedPositions(ctx context.Context, group uint64) ([]QueuePosition, error)
+	// PositionsAt returns the result of queue.State.PositionsAt. It needs level 6.
+	PositionsAt(ctx context.Context, group uint64, copied lineage.Point) ([]QueuePosition, error)
 	// Propose commits a batch once. After an error, the batch may still commit.
 	Propose(ctx context.Context, group uint64, batch []byte) ([]queue.Result, error)
 }

@@ -184,6 +184,10 @@ func (groups) PromotedPositions(context.Context, uint64) ([]round.QueuePosition,
 	return nil, errors.ErrUnsupported
 }
 
+func (groups) PositionsAt(context.Context, uint64, lineage.Point) ([]round.QueuePosition, error) {
+	return nil, errors.ErrUnsupported
+}
+
 func (groups) Propose(context.Context, uint64, []byte) ([]queue.Result, error) {
 	return nil, errors.ErrUnsupported
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -90,6 +91,7 @@ type node interface {
 	start(ctx, lifetime context.Context, group, since uint64) (round.Capture, error)
 	status(ctx context.Context, group, since uint64) (round.GroupStatus, error)
 	promoted(ctx context.Context, group uint64) ([]round.QueuePosition, error)
+	positionsAt(ctx context.Context, group uint64, copied lineage.Point) ([]round.QueuePosition, error)
 	propose(ctx context.Context, group uint64, batch []byte) ([]queue.Result, error)
 }
 
@@ -106,6 +108,13 @@ func (g *Groups) Status(ctx context.Context, group, since uint64) (round.GroupSt
 // PromotedPositions implements round.Groups.
 func (g *Groups) PromotedPositions(ctx context.Context, group uint64) ([]round.QueuePosition, error) {
 	return read(ctx, g, group, func(ctx context.Context, n node) ([]round.QueuePosition, error) { return n.promoted(ctx, group) })
+}
+
+// PositionsAt implements round.Groups.
+func (g *Groups) PositionsAt(ctx context.Context, group uint64, copied lineage.Point) ([]round.QueuePosition, error) {
+	return read(ctx, g, group, func(ctx context.Context, n node) ([]round.QueuePosition, error) {
+		return n.positionsAt(ctx, group, copied)
+	})
 }
 
 // Propose implements round.Groups, and takes ownership of the batch. A batch with messages first waits for resource alarms, unless

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
@@ -135,6 +136,19 @@ func (l *local) promoted(ctx context.Context, group uint64) (list []round.QueueP
 		})
 	})
 	slices.SortFunc(list, func(a, b round.QueuePosition) int { return cmp.Compare(a.Queue, b.Queue) })
+	return list, nil
+}
+
+func (l *local) positionsAt(ctx context.Context, group uint64, copied lineage.Point) (list []round.QueuePosition, err error) {
+	r, err := l.current(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	r.Locked(func(s *queue.State) {
+		for id, p := range s.PositionsAt(copied) {
+			list = append(list, round.QueuePosition{Queue: id, Position: p})
+		}
+	})
 	return list, nil
 }
 

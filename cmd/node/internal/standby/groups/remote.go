@@ -73,6 +73,11 @@ func (r remote) promoted(ctx context.Context, group uint64) ([]round.QueuePositi
 	return status.Positions, err
 }
 
+func (r remote) positionsAt(ctx context.Context, group uint64, copied lineage.Point) ([]round.QueuePosition, error) {
+	status, err := r.query(ctx, &pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_POSITIONS_AT, Group: group, Copied: toPoint(copied)})
+	return status.Positions, err
+}
+
 func (r remote) propose(ctx context.Context, group uint64, batch []byte) ([]queue.Result, error) {
 	reply, err := r.client.Propose(ctx, &pb.PublishRequest{Group: group, Batch: batch})
 	if err != nil {

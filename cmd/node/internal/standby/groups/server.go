@@ -51,6 +51,8 @@ func (s *server) Status(r *pb.StandbyRequest, stream grpc.ServerStreamingServer[
 		status, err = s.local.status(stream.Context(), r.Group, r.Since)
 	case pb.StandbyStep_STANDBY_STEP_PROMOTED:
 		status.Positions, err = s.local.promoted(stream.Context(), r.Group)
+	case pb.StandbyStep_STANDBY_STEP_POSITIONS_AT:
+		status.Positions, err = s.local.positionsAt(stream.Context(), r.Group, fromPoint(r.Copied))
 	default:
 		err = unexpected(r.Step)
 	}

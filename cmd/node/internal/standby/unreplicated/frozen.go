@@ -43,14 +43,14 @@ func (c *Copied) AwaitFrozen(ctx context.Context, status StatusFunc, groups []ui
 	return nil
 }
 
-// Origin identifies the unreplicated messages. The ID changes with anything that can change them: another fencing, the loss of the
-// positions, or a forced recovery of this cluster, whose groups have the given recovery epochs.
+// Origin identifies the unreplicated messages. The ID changes with anything that can change them: another fencing, other positions,
+// or a forced recovery of this cluster, whose groups have the given recovery epochs.
 func (c *Copied) Origin(recoveryEpochs map[uint64]uint64) standby.Origin {
 	recoveries := uint64(0)
 	for _, epoch := range recoveryEpochs {
 		recoveries += epoch
 	}
 	s := &c.Fenced
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %d %d %d", s.ID, s.Generation, s.Epoch, c.RecoveryPoint.UnixMilli(), recoveries))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %d %d %d %d", s.ID, s.Generation, s.Epoch, c.RecoveryPoint.UnixMilli(), recoveries, c.lowered))
 	return standby.Origin{BackupID: [16]byte(sum[:16]), NeverServed: s.NeverServed()}
 }

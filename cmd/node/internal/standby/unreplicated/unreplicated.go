@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -20,6 +21,7 @@ import (
 const (
 	maxRequestBytes = 1 << 10
 	maxPositions    = 1 << 24
+	maxHistoryBytes = 4 << 20
 
 	fullBackup = "take a full backup instead, which cannot be appended to queues that are in use"
 )
@@ -29,7 +31,11 @@ type request struct {
 	Pair         string `json:"pair"`
 	Generation   uint64 `json:"generation"`
 	SwitchedOver bool   `json:"switched_over,omitempty"` // see pair.State.PromotedCopy
+	History      bool   `json:"history,omitempty"`       // the caller can read the history; release 0.4.0 cannot
 }
+
+// hasHistory is set in header.Positions if pair.Promotion.History follows the positions, in JSON.
+const hasHistory = 1 << 63
 
 // The response is a header and its positions, in little-endian byte order.
 type (
@@ -66,29 +72,34 @@ func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Resp
 	if err := json.NewDecoder(io.LimitReader(body, maxRequestBytes)).Decode(&r); err != nil {
 		return fmt.Errorf("%w: %w", standby.ErrInvalid, err)
 	}
-	positions, point, err := s.positions(ctx, r)
+	positions, promotion, err := s.positions(ctx, r)
 	if err != nil {
 		return err
 	}
+	h := header{promotion.RecoveryPoint.UnixMilli(), uint64(len(positions))}
+	if r.History && len(promotion.History) > 0 {
+		h.Positions |= hasHistory
+	}
 	// The caller detects a response that breaks off, so write errors need no report.
-	if binary.Write(response, binary.LittleEndian, header{point.UnixMilli(), uint64(len(positions))}) == nil {
-		_ = binary.Write(response, binary.LittleEndian, positions)
+	if binary.Write(response, binary.LittleEndian, h) == nil && binary.Write(response, binary.LittleEndian, positions) == nil &&
+		h.Positions&hasHistory != 0 {
+		_ = json.NewEncoder(response).Encode(promotion.History)
 	}
 	return nil
 }
 
-// positions returns the positions and the recovery point of the promotion that r names. It returns neither if this cluster does not have
+// positions returns the promotion that r names, and its positions. It returns neither if this cluster does not have
 // them. The caller then saves whole queues, which repeats messages but loses none.
-func (s Server) positions(ctx context.Context, r request) (positions []position, point time.Time, err error) {
+func (s Server) positions(ctx context.Context, r request) (positions []position, promotion pair.Promotion, err error) {
 	p, err := s.Store.Current(ctx)
-	shift, point, ok := p.PromotedCopy(r.Pair, r.Generation, r.SwitchedOver)
+	shift, promotion, ok := p.PromotedCopy(r.Pair, r.Generation, r.SwitchedOver)
 	if err != nil || !ok {
-		return nil, time.Time{}, err
+		return nil, pair.Promotion{}, err
 	}
 	for _, group := range s.GroupIDs() {
 		found, err := s.Groups.PromotedPositions(ctx, group)
 		if err != nil {
-			return nil, time.Time{}, fmt.Errorf("read the positions of queue group %d: %w", group, err)
+			return nil, pair.Promotion{}, fmt.Errorf("read the positions of queue group %d: %w", group, err)
 		}
 		for _, q := range found {
 			if id := int64(q.Queue) - shift; id > 0 { // a lower ID belongs to a queue from before the copy
@@ -98,9 +109,9 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 	}
 	p, err = s.Store.Current(ctx)
 	if _, _, ok := p.PromotedCopy(r.Pair, r.Generation, r.SwitchedOver); err != nil || !ok { // a later promotion would have replaced the positions
-		return nil, time.Time{}, err
+		return nil, pair.Promotion{}, err
 	}
-	return positions, point, nil
+	return positions, promotion, nil
 }
 
 // Copied describes what the standby had received.
@@ -108,10 +119,13 @@ type Copied struct {
 	Positions     map[queue.ID]queue.Position // by the fenced cluster's IDs; a queue that is missing was not copied, or was deleted since
 	RecoveryPoint time.Time                   // zero if the new primary has no positions
 	Fenced        pair.State                  // the state of the fenced cluster when it asked
+
+	history map[uint64]lineage.Point // see pair.Promotion
+	lowered uint64                   // the sum of the positions that LimitToSharedHistory has lowered
 }
 
-// Ask returns the positions that the new primary reports for the given queues of this fenced cluster. It alone decides which messages
-// count as copied, for both backup --unreplicated and failback. While the cluster stays fenced, a queue's position must not change.
+// Ask returns the positions that the new primary reports for the given queues of this fenced cluster. It serves both backup --unreplicated
+// and failback, which must then call AwaitFrozen and LimitToSharedHistory.
 func Ask(ctx context.Context, store Store, caller standby.Caller, queues []queue.ID) (Copied, error) {
 	p, err := store.Current(ctx)
 	if err != nil {
@@ -135,7 +149,7 @@ func Ask(ctx context.Context, store Store, caller standby.Caller, queues []queue
 }
 
 func call(ctx context.Context, caller standby.Caller, p *pair.State, queues []queue.ID) (Copied, error) {
-	body, err := json.Marshal(request{p.ID, p.Generation, p.SwitchedOver()})
+	body, err := json.Marshal(request{p.ID, p.Generation, p.SwitchedOver(), true})
 	if err != nil {
 		return Copied{}, err
 	}
@@ -153,7 +167,8 @@ func decode(r io.Reader, queues []queue.ID) (Copied, error) {
 	if err := binary.Read(r, binary.LittleEndian, &h); err != nil {
 		return Copied{}, fmt.Errorf("read the response: %w", err)
 	}
-	if h.Positions > maxPositions {
+	withHistory := h.Positions&hasHistory != 0
+	if h.Positions &^= hasHistory; h.Positions > maxPositions {
 		return Copied{}, fmt.Errorf("%w: %d positions exceed the limit of %d", round.ErrMalformed, h.Positions, maxPositions)
 	}
 	wanted := make(map[queue.ID]bool, len(queues))
@@ -168,6 +183,11 @@ func decode(r io.Reader, queues []queue.ID) (Copied, error) {
 		}
 		if wanted[p.Queue] {
 			copied.Positions[p.Queue] = queue.Position{Next: p.Next, Scheduled: p.Scheduled, DeadLetter: p.DeadLetter}
+		}
+	}
+	if withHistory {
+		if err := json.NewDecoder(io.LimitReader(r, maxHistoryBytes)).Decode(&copied.history); err != nil {
+			return Copied{}, fmt.Errorf("read the response: %w", err)
 		}
 	}
 	return copied, nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -65,6 +66,26 @@ func TestPositionsHaveTheFencedClustersIDs(t *testing.T) {
 	}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestPositionsAreLimitedToTheSharedHistory(t *testing.T) {
+	w := newWorld()
+	w.primary.Promotion.History = map[uint64]lineage.Point{1: {Term: 1, Began: 2, Index: 3}, 2: {}}
+	got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1, 2, 3})
+	before := got.Origin(nil)
+	err = errors.Join(err, got.LimitToSharedHistory(t.Context(), func(_ context.Context, group uint64, copied lineage.Point) ([]round.QueuePosition, error) {
+		return []round.QueuePosition{{Queue: queue.ID(group), Position: queue.Position{Next: 2, Scheduled: copied.Index, DeadLetter: 9}}}, nil
+	}, []uint64{1, 2, 3}))
+	want := map[queue.ID]queue.Position{
+		1: {Next: 1, Scheduled: 3, DeadLetter: 8}, 2: {Next: 2, Scheduled: 7, DeadLetter: 8}, 3: {Next: 2, DeadLetter: 8},
+	}
+	if err != nil || !reflect.DeepEqual(got.Positions, want) || got.Origin(nil) == before {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	w.lostBytes = 5
+	if _, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1}); err == nil {
+		t.Error("a history that is cut off was accepted")
 	}
 }
 
