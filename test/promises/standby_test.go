@@ -3,11 +3,17 @@
 package promises
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/test/chaos/workload"
+	"github.com/warrenmq/warren/test/cluster"
 )
 
 // pairUpgrade upgrades both clusters of a released pair. Afterward, the primary must have exactly the pair's backlog.
@@ -29,6 +35,57 @@ func TestPairUpgradesPrimaryFirst(t *testing.T)           { testPair(t, 1, prima
 func TestPairSwitchesOverBetweenItsUpgrades(t *testing.T) { testPair(t, 1, switchoverInBetween) }
 func TestUpgradedStandbyReplacesALostPrimary(t *testing.T) {
 	testPair(t, 1, promotionOfTheUpgradedStandby)
+}
+
+// The standby keeps its own ledger and its own objects. A new copy would start the ledger again, and replace the objects.
+func TestPairUpgradesUnderLoadWithoutANewCopy(t *testing.T) {
+	someReleases(t, hasLevel5, func(t *testing.T, released, current build) {
+		const segments = 3
+		ctx := within(t, testPatience)
+		east, eastStream := startTieredSite(ctx, t, released)
+		west, westStream := startTieredSite(ctx, t, released)
+		p := &pair{t: t, primary: east, standby: west}
+		call(t, east.node, "PUT", "/queues/%2F/backlog", `{"durable":true}`)
+		eastStream.declare()
+		eastStream.grow(segments)
+		p.publish()
+		p.follow(noMaxLag)
+		westStream.end = segments
+		westStream.awaitObjects(segments)
+		westStream.awaitEviction()
+		objects := map[*bucket]map[string][]byte{eastStream.store: eastStream.store.contents(), westStream.store: westStream.store.contents()}
+
+		finishLoad := p.startLoad(ctx)
+		p.expectCopying()
+		for _, s := range []*site{west, east} {
+			s.upgradeTo(ctx, current)
+			p.expectCopying()
+		}
+		ledger := fmt.Sprintf(`{"stored":%d,"settled_on_primary":%d}`, p.published, p.acked)
+		features{t: t, node: west.node, vhost: "%2F"}.awaitLedger("backlog", ledger)
+		eastStream.replay(ctx)
+		p.switchOver()
+		p.expectCopying()
+		westStream.replay(ctx)
+		finishLoad()
+		p.expectBacklog()
+		for store, before := range objects {
+			now := store.contents()
+			maps.DeleteFunc(now, func(key string, _ []byte) bool { return !strings.HasSuffix(key, workload.StreamFileSuffix) })
+			if !maps.EqualFunc(now, before, bytes.Equal) {
+				t.Errorf("a bucket has the segments %q, want the unchanged %q", slices.Sorted(maps.Keys(now)), slices.Sorted(maps.Keys(before)))
+			}
+		}
+	})
+}
+
+// startTieredSite starts a cluster of one node with an empty bucket. Its stream is not declared yet.
+func startTieredSite(ctx context.Context, t *testing.T, b build) (*site, *remoteStream) {
+	o := cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1"}}
+	store := addBucket(t, &o)
+	w := newCluster(t, b, o)
+	check(t, w.Serve(ctx))
+	return &site{upgrade{Warren: w, t: t}, b, w.Nodes[0]}, &remoteStream{t: t, node: w.Nodes[0], store: store}
 }
 
 // standbyFirst is the manual's procedure. Each build copies one set of all features from the released primary.
