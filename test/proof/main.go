@@ -51,7 +51,7 @@ func proofs() []proof {
 		{"backup", "5 GB backed up and restored under load, equal message for message: speed against the disk's, extra memory (-n: GB)", time.Hour, backupAndRestore},
 		{"standby", "a standby 80 ms away: lag and CPU at 2,000 msg/s, promotion with 10,000,000 messages, 5 GB with the link cut (-phase)", time.Hour, standbyPhases},
 		{"tiering", "a stream in SeaweedFS: 2 GB with kills and an outage, the CPU cost, a cold replay, and the rebuild of 20 GB (-phase; -n: GB)", 2 * time.Hour, tieringPhases},
-		{"promotions", "two clusters take over from each other under faults: the standby's promises hold at every promotion (-n: minutes)", 45 * time.Minute, promotions},
+		{"promotions", "two clusters take over from each other under faults and after outages: the standby's promises hold, and a fail-back loses nothing (-phase; -n: minutes)", 45 * time.Minute, promotions},
 		{"churn", "100 GiB through a queue behind one message that is never acknowledged: disk (-n: GiB)", 2 * time.Hour, churn},
 		{"returning", "a node is away for hundreds of MiB: it returns by a snapshot with its bodies, and serves them", 10 * time.Minute, returning},
 		{"rebuild", "a node with a 2 GiB stream is rebuilt while leaders change: at most 1.2 times the data is sent (-n: 128 MiB)", 20 * time.Minute, rebuild},
@@ -147,7 +147,7 @@ func command(ctx context.Context, args []string, out io.Writer) error {
 	flags.BoolVar(&r.short, "short", false, "the short form that make test-full runs")
 	flags.IntVar(&r.times, "n", 0, "how many times to repeat, or how much, as the list says (default: the proof's own)")
 	flags.BoolVar(&r.keep, "keep", false, "leave logs and data of a cluster behind after a failure")
-	flags.Func("phase", "run only these phases of the overload, storm, standby or tiering proof, such as stalled-mqtt, stalled, mqtt or devices (comma separated)", func(list string) error {
+	flags.Func("phase", "run only these phases of the overload, storm, standby, promotions or tiering proof, such as stalled-mqtt, stalled, mqtt or devices (comma separated)", func(list string) error {
 		r.phases = append(r.phases, strings.Split(list, ",")...)
 		return nil
 	})

@@ -28,18 +28,23 @@ type region struct {
 	err error      // the failures to inject a fault
 }
 
-// regions are two clusters that reach each other only through a slow link. East has three nodes.
+// regions are two clusters that reach each other only through a slow link.
 type regions struct {
 	east, west *region
 	link       wan
 }
 
-// withRegions starts two clusters that are not paired yet. East has the user of the link.
+// withRegions starts two clusters that are not paired yet. East has three nodes, and the user of the link.
 func withRegions(ctx context.Context, r *run, westNodes int, do func(*regions) error) error {
+	return withRegionsOf(ctx, r, 3, westNodes, nil, do)
+}
+
+// withRegionsOf is like withRegions. In both clusters, node i has a file system of size disks[i].
+func withRegionsOf(ctx context.Context, r *run, eastNodes, westNodes int, disks []string, do func(*regions) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return withCluster(ctx, r, cluster.Options{Protocols: true}, func(east *cluster.Warren) error {
-		return withCluster(ctx, r, cluster.Options{Protocols: true, Size: westNodes}, func(west *cluster.Warren) error {
+	return withDisks(ctx, r, cluster.Options{Protocols: true, Size: eastNodes}, disks, func(east *cluster.Warren, _ []*disk) error {
+		return withDisks(ctx, r, cluster.Options{Protocols: true, Size: westNodes}, disks, func(west *cluster.Warren, _ []*disk) error {
 			p := &regions{east: &region{Warren: east}, west: &region{Warren: west}}
 			if err := errors.Join(p.connect(ctx, p.east, "east"), p.connect(ctx, p.west, "west")); err != nil {
 				return err
@@ -71,6 +76,24 @@ func (p *regions) connect(ctx context.Context, c *region, name string) error {
 	return nil
 }
 
+func (p *regions) of(s *promotion.Site) *region {
+	if s == p.west.site {
+		return p.west
+	}
+	return p.east
+}
+
+func (p *regions) awaitWhole(ctx context.Context) error {
+	return errors.Join(limited(ctx, 2*time.Minute, p.east.AwaitWhole), limited(ctx, 2*time.Minute, p.west.AwaitWhole))
+}
+
+// logSince returns a function that prints a line with the time since began.
+func (r *run) logSince(began time.Time) func(format string, args ...any) {
+	return func(format string, args ...any) {
+		r.printf("%8.3f s %s", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
+	}
+}
+
 // apply calls do for those of the nodes that are running, or for those that are not.
 func (c *region) apply(nodes []*cluster.Node, running bool, do func(*cluster.Node) error) {
 	c.mu.Lock()
@@ -92,9 +115,18 @@ func (c *region) pause(nodes []*cluster.Node) (resume func()) {
 	return func() { c.apply(nodes, true, (*cluster.Node).Resume) }
 }
 
-// promotions runs the standby campaign. It spends half of its time with a standby of three nodes, and half with one of one node.
+// promotions runs the standby campaign. The phase "faults" takes half of its time, and the scenarios of an outage share the rest.
 func promotions(ctx context.Context, r *run) error {
 	duration, rng := time.Duration(r.size(30, 1, 1))*time.Minute, rand.New(rand.NewPCG(rand.Uint64(), 0))
+	phases, scenarios := []namedPhase{{"faults", func() error { return promotionsUnderFaults(ctx, r, rng, duration/2) }}}, promotion.Scenarios()
+	for _, s := range scenarios {
+		phases = append(phases, namedPhase{s.Name, func() error { return outages(ctx, r, s, duration/2/time.Duration(len(scenarios))) }})
+	}
+	return r.runPhases(phases)
+}
+
+// promotionsUnderFaults spends half of its time with a standby of three nodes, and half with one of one node.
+func promotionsUnderFaults(ctx context.Context, r *run, rng *rand.Rand, duration time.Duration) error {
 	var total promotion.Stats
 	for _, nodes := range []int{3, 1} {
 		err := withRegions(ctx, r, nodes, func(p *regions) error {
@@ -114,12 +146,7 @@ func (p *regions) campaign(ctx context.Context, r *run, rng *rand.Rand, duration
 	began := time.Now()
 	r.printf("0 s is %s; west has %d nodes", began.Format(time.RFC3339Nano), len(p.west.Nodes))
 	k := &promotion.Campaign{Primary: p.east.site, Standby: p.west.site, Random: rng, Began: began, PublishPeriod: 10 * time.Millisecond}
-	k.Logf = func(format string, args ...any) {
-		r.printf("%8.3f s %s", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
-	}
-	k.Recover = func() error {
-		return errors.Join(limited(ctx, 2*time.Minute, p.east.AwaitWhole), limited(ctx, 2*time.Minute, p.west.AwaitWhole))
-	}
+	k.Logf, k.Recover = r.logSince(began), func() error { return p.awaitWhole(ctx) }
 	var err error
 	for err == nil && time.Since(began) < duration {
 		err = k.Start(ctx)
@@ -134,10 +161,7 @@ func (p *regions) campaign(ctx context.Context, r *run, rng *rand.Rand, duration
 }
 
 func (p *regions) cycle(ctx context.Context, k *promotion.Campaign) error {
-	primary, fault := p.east, p.drawFault(k)
-	if k.Primary == p.west.site {
-		primary = p.west
-	}
+	primary, fault := p.of(k.Primary), p.drawFault(k)
 	switch {
 	case k.Random.IntN(switchoverOdds) == 0:
 		return k.Switchover(ctx, fault, nil)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/test/chaos/promotion"
 )
 
 const (
@@ -20,6 +22,7 @@ type wan struct {
 	delay atomic.Int64 // a time.Duration, added to wanDelay
 	cuts  atomic.Int32 // while it is positive, all traffic is held back
 	conns sync.Map     // the accepted connections, as keys
+	limit promotion.Link
 }
 
 // proxy returns an address that leads to target until ctx ends.
@@ -92,7 +95,8 @@ func (w *wan) forward(ctx context.Context, done func(), to io.Writer, from io.Re
 		select {
 		case c := <-chunks:
 			w.hold(ctx, c.due)
-			if _, err := to.Write(c.data); err != nil || c.last {
+			n, broken := w.limit.Pass(len(c.data))
+			if _, err := to.Write(c.data[:n]); err != nil || broken != nil || c.last {
 				return
 			}
 		case <-ctx.Done():

@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/promotion"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -79,8 +80,9 @@ type Cluster struct {
 
 	delays    rpcDelays
 	addresses addressBook
-	throttled sync.Map     // the end of the current pause of Throttle, by host
-	linkBytes atomic.Int64 // sent and received on the connections that nodes have opened to an HTTP API
+	throttled sync.Map        // the end of the current pause of Throttle, by host
+	linkBytes atomic.Int64    // sent and received on the connections that nodes have opened to an HTTP API
+	link      *promotion.Link // limits those connections
 
 	faults      outages // the periods of all faults
 	unreachable outages // periods in which a machine may be unreachable from some peer
@@ -99,6 +101,7 @@ func NewCluster(tb testing.TB, seed uint64, machines int) *Cluster {
 	c := &Cluster{
 		tb: tb, network: memconn.New(), gossip: memnet.New(seed), log: &record{began: time.Now()}, cuts: make(map[[2]int]int),
 		silenced: make(map[[2]int]int), limits: completeLogs, groupsPerNode: 4, pollPeriod: 50 * time.Millisecond,
+		link: new(promotion.Link),
 	}
 	c.onChange = func(*Machine, history.Type) {}
 	c.logger = slog.New(&nodeHandler{record: c.log, name: "sim"})

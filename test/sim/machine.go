@@ -393,7 +393,7 @@ func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nc, nil
 	}
 	if strings.HasSuffix(addr, ":"+workload.HTTPPort) { // the link between a primary and its standby
-		return countedConn{nc, &p.machine.c.linkBytes}, nil
+		return linkConn{nc, p.machine.c.link, &p.machine.c.linkBytes}, nil
 	}
 	if p.machine.c.encrypted || addr == collectorAddress {
 		return nc, nil

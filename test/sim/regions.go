@@ -40,8 +40,12 @@ type regions struct {
 
 // newRegions creates two stopped clusters. East has three nodes. It must be called in a synctest bubble.
 func newRegions(tb testing.TB, seed uint64, westNodes int) *regions {
-	east, west := NewCluster(tb, seed, 3), NewCluster(tb, ^seed, westNodes)
-	west.network, west.log, west.logger = east.network, east.log, east.logger
+	return newRegionsOf(tb, seed, 3, westNodes)
+}
+
+func newRegionsOf(tb testing.TB, seed uint64, eastNodes, westNodes int) *regions {
+	east, west := NewCluster(tb, seed, eastNodes), NewCluster(tb, ^seed, westNodes)
+	west.network, west.link, west.log, west.logger = east.network, east.link, east.log, east.logger
 	r := &regions{tb: tb, east: newRegion(east, "east", 0), west: newRegion(west, "west", 1)}
 	r.delayLink(regionLatency)
 	return r
@@ -178,20 +182,31 @@ func (r *regions) resetLink() {
 // linkBytes returns the number of bytes that have crossed between the regions.
 func (r *regions) linkBytes() int64 { return r.east.linkBytes.Load() + r.west.linkBytes.Load() }
 
-// countedConn counts the bytes of both directions.
-type countedConn struct {
+// linkConn is a connection between the regions. It limits and counts the bytes of both directions.
+type linkConn struct {
 	net.Conn
+	link  *promotion.Link
 	bytes *atomic.Int64
 }
 
-func (c countedConn) Read(b []byte) (int, error) {
+func (c linkConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
+	n, broken := c.link.Pass(n)
 	c.bytes.Add(int64(n))
-	return n, err
+	return n, c.end(broken, err)
 }
 
-func (c countedConn) Write(b []byte) (int, error) {
-	n, err := c.Conn.Write(b)
+func (c linkConn) Write(b []byte) (int, error) {
+	n, broken := c.link.Pass(len(b))
+	n, err := c.Conn.Write(b[:n])
 	c.bytes.Add(int64(n))
-	return n, err
+	return n, c.end(broken, err)
+}
+
+// end closes the connection if the link has broken, so that no later bytes follow the lost ones.
+func (c linkConn) end(broken, err error) error {
+	if broken != nil {
+		return errors.Join(broken, c.Close())
+	}
+	return err
 }

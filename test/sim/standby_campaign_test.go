@@ -9,35 +9,95 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/restore"
+	"github.com/warrenmq/warren/internal/testtier"
 	"github.com/warrenmq/warren/test/chaos/promotion"
 	"github.com/warrenmq/warren/test/roundtrip"
 )
 
 var (
-	standbyCampaigns  = flag.Int("standby-campaigns", 6, "how many campaigns with a warm standby to run")
-	standbyRoundTrips = flag.Int("standby-round-trips", 3, "how many random states to copy to a standby")
+	standbyCampaigns   = flag.Int("standby-campaigns", 12, "how many campaigns with a warm standby to run")
+	standbyScenario    = flag.String("standby-scenario", "", "run only this scenario in the campaigns with a warm standby")
+	standbySweepStride = flag.Int("standby-sweep-stride", 6, "promote a standby at every nth step of its catch-up")
+	standbyRoundTrips  = flag.Int("standby-round-trips", 3, "how many random states to copy to a standby")
 )
 
+// Every third seed injects concurrent faults. The others take the scenarios of an outage in turn, so 12 consecutive seeds cover them all.
 func TestStandbyCampaigns(t *testing.T) {
 	var mu sync.Mutex
 	var total promotion.Stats
+	faulted := 0
 	t.Cleanup(func() { // runs after the parallel subtests
 		t.Logf("checked %+v", total)
-		if err := total.Covered(); err != nil && !t.Failed() && total.Forced >= 4 {
+		if err := total.Covered(); err != nil && !t.Failed() && faulted >= 4 {
 			t.Error(err)
 		}
 	})
 	count := countTiering(t, 20)
 	runSeeds(t, *standbyCampaigns, func(t testing.TB, seed uint64, trace bool) {
-		stats, tiering := StandbyCampaign(t, seed, isTiered(seed), trace)
-		count(tiering)
+		var stats promotion.Stats
+		scenario, isOutage := scenarioOf(t, seed)
+		if isOutage {
+			stats = OutageCampaign(t, seed, scenario, *withTiering, trace)
+		} else {
+			var tiering TieringStats
+			stats, tiering = StandbyCampaign(t, seed/3, isTiered(seed/3), trace)
+			count(tiering)
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		total.Add(stats)
+		if total.Add(stats); !isOutage {
+			faulted++
+		}
 	})
+}
+
+func scenarioOf(t testing.TB, seed uint64) (s promotion.Scenario, isOutage bool) {
+	if *standbyScenario != "" {
+		return scenarioNamed(t, *standbyScenario), true
+	}
+	all := promotion.Scenarios()
+	return all[(seed-seed/3-1)%uint64(len(all))], seed%3 != 0
+}
+
+func scenarioNamed(t testing.TB, name string) promotion.Scenario {
+	all := promotion.Scenarios()
+	i := slices.IndexFunc(all, func(s promotion.Scenario) bool { return s.Name == name })
+	if i < 0 {
+		t.Fatalf("no scenario is named %q; promotion.Scenarios lists them", name)
+	}
+	return all[i]
+}
+
+// A step is one sync of the standby's disk. The sweep ends with the first promotion that follows the complete catch-up.
+func TestPromotionAtEachStepOfACatchUp(t *testing.T) {
+	for _, name := range []string{"length-limit", "definitions"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			stride := *standbySweepStride
+			if testtier.Long {
+				stride = 1
+			}
+			for step, ended := stride-1, false; !ended && !t.Failed(); step += stride {
+				synctest.Test(t, func(t *testing.T) {
+					r := newRegionsOf(t, 1, 1, 1)
+					defer r.close(*seed != 0)
+					o := r.outage(rand.New(rand.NewPCG(1, 8)), scenarioNamed(t, name))
+					o.Interrupt = func() { ended = r.interruptAt(step) }
+					if err := o.Run(t.Context()); err != nil {
+						t.Errorf("step %d: %v", step, err)
+					}
+					t.Logf("step %d: caught up: %t, %+v", step, ended, o.Stats())
+					if !ended && step > 10*usualSteps {
+						t.Errorf("the catch-up has not ended after %d steps", step)
+					}
+				})
+			}
+		})
+	}
 }
 
 // The original is observed where it was built. Its copy is restored from a backup, and observed after a switchover.

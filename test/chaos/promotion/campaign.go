@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -189,7 +188,7 @@ func (c *Campaign) verify(ctx context.Context, p promoted) error {
 	}
 	c.h.check(p)
 	for _, q := range c.t.all() {
-		check := func(node int) error { return c.t.checkLedger(ctx, c.Primary, node, q) }
+		check := func(node int) error { return checkLedger(ctx, c.Primary, node, c.t.vhost, q.brokerName()) }
 		if _, listed := p.contents[q.brokerName()]; !listed {
 			c.h.violation("lost", "the queue %s does not exist", q.brokerName())
 		} else if err := Retry(ctx, "the ledger of "+q.Name, check); err != nil {
@@ -205,12 +204,10 @@ func (c *Campaign) verify(ctx context.Context, p promoted) error {
 }
 
 func (c *Campaign) violations(when string) error {
-	const shown = 15
-	found := c.h.found
-	if len(found) == 0 {
-		return nil
+	if err := c.h.violations(when); err != nil {
+		return fmt.Errorf("%w\nqueues:%v", err, c.t)
 	}
-	return fmt.Errorf("%d violations %s:\n  %s\nqueues:%v", len(found), when, strings.Join(found[:min(shown, len(found))], "\n  "), c.t)
+	return nil
 }
 
 // Finish checks that clients receive the tokens that the last promotion found, and deletes the topology.

@@ -15,7 +15,8 @@ type Contents map[string][]Stored
 
 // Stored is a message in a queue.
 type Stored struct {
-	ID       string // the body
+	ID       string // the body, without its padding
+	Bytes    int    // of the body
 	Queued   bool   // it is neither scheduled nor a pending dead letter
 	Returned uint32 // how often it was requeued
 	Due      int64  // for a scheduled message, in Unix milliseconds
@@ -27,6 +28,14 @@ func (s *Site) Contents(ctx context.Context, node int, vhost, query string) (Con
 	if err != nil || status != http.StatusOK {
 		return nil, fmt.Errorf("back up %s: status %d, error %v: %.300q", s.Name, status, err, file)
 	}
+	contents, err := readContents(file, vhost)
+	if err != nil {
+		return nil, fmt.Errorf("back up %s: %w", s.Name, err)
+	}
+	return contents, nil
+}
+
+func readContents(file []byte, vhost string) (Contents, error) {
 	contents, section := Contents{}, &backup.Queue{}
 	r, err := backup.NewReader(bytes.NewReader(file))
 	for err == nil {
@@ -39,15 +48,23 @@ func (s *Site) Contents(ctx context.Context, node int, vhost, query string) (Con
 			}
 		case *backup.Message:
 			if section.VHost == vhost {
-				m := Stored{ID: string(v.Body), Queued: v.State == backup.Queued, Returned: v.Returned, Due: v.Due}
+				m := Stored{ID: idOf(v.Body), Bytes: len(v.Body), Queued: v.State == backup.Queued, Returned: v.Returned, Due: v.Due}
 				contents[section.Name] = append(contents[section.Name], m)
 			}
 		}
 	}
 	if err != io.EOF {
-		return nil, fmt.Errorf("read the backup of %s: %w", s.Name, err)
+		return nil, fmt.Errorf("read the backup: %w", err)
 	}
 	return contents, nil
+}
+
+// paddingMark separates a large message's ID from the random bytes that follow.
+const paddingMark = " padding:"
+
+func idOf(body []byte) string {
+	id, _, _ := bytes.Cut(body, []byte(paddingMark))
+	return string(id)
 }
 
 // places returns the queues that hold each message.

@@ -3,6 +3,7 @@ package promotion
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -48,6 +49,11 @@ type Stats struct {
 	Unreplicated        int // confirmed messages that a forced promotion was allowed to lose, and lost
 	Flags               int // deliveries that had to be flagged as redelivered
 	Lags, Ledgers       int // readings
+	FailBacks           int
+	Accounted           int // messages that had to be on the primary after a fail-back
+	Rescued             int // messages that the primary had lost, and that the standby had to keep
+	Duplicates          int // repeated deliveries, which had to be flagged
+	GivenUp             int // promotions without a recovery point
 }
 
 // Add adds the counts of other.
@@ -55,7 +61,8 @@ func (s *Stats) Add(other Stats) {
 	*s = Stats{
 		s.Forced + other.Forced, s.Switchovers + other.Switchovers, s.Present + other.Present, s.Gone + other.Gone,
 		s.Ordered + other.Ordered, s.Tokens + other.Tokens, s.Unreplicated + other.Unreplicated, s.Flags + other.Flags,
-		s.Lags + other.Lags, s.Ledgers + other.Ledgers,
+		s.Lags + other.Lags, s.Ledgers + other.Ledgers, s.FailBacks + other.FailBacks, s.Accounted + other.Accounted,
+		s.Rescued + other.Rescued, s.Duplicates + other.Duplicates, s.GivenUp + other.GivenUp,
 	}
 }
 
@@ -86,8 +93,34 @@ func (h *history) locked(f func()) {
 //   - two-primaries: In a switchover, the old primary admitted a client or confirmed a new message after the new primary had admitted a
 //     client.
 //   - wrong-ledger: A ledger of the new primary does not add up.
+//
+// An Outage has these too:
+//   - lost, unflagged: After the fail-back, a message is missing that was confirmed at any time, or a duplicate arrives without the flag.
+//   - stuck: The standby does not catch up, although the primary's data fits on its disk.
+//   - given-up: It gave up its recovery point without need.
+//   - starved: A queue's few messages have not crossed, although most of another queue's backlog has.
+//   - invented: After a promotion, a policy or a queue's arguments have values that the primary never had.
+//   - unlisted: A promotion left a temporary queue that its response does not list.
+//   - not-stopped, changed: A standby continues to follow a primary whose history differs from its own.
 func (h *history) violation(kind, format string, args ...any) {
 	h.found = append(h.found, kind+": "+fmt.Sprintf(format, args...))
+}
+
+// violations returns an error with the first violations of each kind, or nil.
+func (h *history) violations(when string) error {
+	const perKind = 6
+	if len(h.found) == 0 {
+		return nil
+	}
+	var shown []string
+	counts := map[string]int{}
+	for _, v := range h.found {
+		kind, _, _ := strings.Cut(v, ":")
+		if counts[kind]++; counts[kind] <= perKind {
+			shown = append(shown, v)
+		}
+	}
+	return fmt.Errorf("%d violations %s:\n  %s", len(h.found), when, strings.Join(shown, "\n  "))
 }
 
 // publish records a new message just before it is sent. Without a token, the message starts one.

@@ -3,6 +3,9 @@
 //
 // Clients record when each message is published, confirmed and settled. A backup of the promoted cluster shows what it holds, because a
 // backup is a consistent cut that includes scheduled messages and pending dead letters. The next cycle continues with those messages.
+//
+// A Campaign promotes a standby that is almost up to date, under load and concurrent faults. An Outage promotes one that is far behind, or
+// whose primary has lost data, and continues through the fail-back.
 package promotion
 
 import (
@@ -54,6 +57,10 @@ func (s *Site) withClient(ctx context.Context, limit time.Duration, use func(con
 	return use(ctx, &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true, DialContext: dial}})
 }
 
+func (s *Site) url(node int, path string) string {
+	return "http://guest:guest@" + s.Nodes[node%len(s.Nodes)].HTTP + path
+}
+
 // Call sends one request as guest to the node with the given index, modulo the number of nodes.
 func (s *Site) Call(ctx context.Context, node int, method, path string, body any) (status int, response []byte, err error) {
 	var encoded []byte
@@ -67,7 +74,7 @@ func (s *Site) Call(ctx context.Context, node int, method, path string, body any
 		limit = requestLimit
 	}
 	err = s.withClient(ctx, limit, func(ctx context.Context, c *http.Client) (err error) {
-		status, response, err = httpcall.Do(ctx, c, method, "http://guest:guest@"+s.Nodes[node%len(s.Nodes)].HTTP+path, string(encoded))
+		status, response, err = httpcall.Do(ctx, c, method, s.url(node, path), string(encoded))
 		return err
 	})
 	return status, response, err
@@ -139,10 +146,13 @@ func (s *Site) AwaitRole(ctx context.Context, role string) error {
 
 // CatchUp waits until the standby's recovery point is later than the start of this call.
 func (s *Site) CatchUp(ctx context.Context) error {
-	point := time.Now().Add(clockTolerance)
-	return s.Await(ctx, "has caught up", func(status standby.Status) bool {
-		return status.Role == "standby" && status.RecoveryPoint != nil && status.RecoveryPoint.After(point)
-	})
+	return s.Await(ctx, "has caught up", caughtUpTo(time.Now()))
+}
+
+func caughtUpTo(point time.Time) func(standby.Status) bool {
+	return func(status standby.Status) bool {
+		return status.Role == "standby" && status.RecoveryPoint != nil && status.RecoveryPoint.After(point.Add(clockTolerance))
+	}
 }
 
 // AddLinkUser creates the user of the link on a primary.

@@ -159,9 +159,9 @@ func (t *topology) subscribe(ctx context.Context, s *Site, node int, q *queue) e
 }
 
 // checkLedger returns an error unless the queue has a ledger that adds up.
-func (t *topology) checkLedger(ctx context.Context, s *Site, node int, q *queue) error {
+func checkLedger(ctx context.Context, s *Site, node int, vhost, queue string) error {
 	var state struct{ Ledger *chaos.Counts }
-	if err := s.JSON(ctx, node, http.MethodGet, "/api/queues/"+t.vhost+"/"+q.brokerName(), nil, &state); err != nil {
+	if err := s.JSON(ctx, node, http.MethodGet, "/api/queues/"+vhost+"/"+queue, nil, &state); err != nil {
 		return err
 	}
 	c := state.Ledger
