@@ -39,7 +39,8 @@ type Campaign struct {
 	h          history
 	t          *topology
 	topologies int
-	contents   Contents // as of the last promotion
+	contents   Contents   // as of the last promotion
+	uncopied   []*message // the confirmed messages that the last promotion lacked
 	paired     bool
 	diverged   bool // Standby is the fenced old primary
 }
@@ -63,7 +64,7 @@ func (c *Campaign) Start(ctx context.Context) error {
 }
 
 // Force runs one cycle that ends in a forced promotion. It starts fault, and calls disaster at a random moment. That must stop or isolate
-// the primary. The old primary is fenced after the repair, and the next cycle overwrites it.
+// the primary. The old primary is fenced after the repair, and the next cycle overwrites it, or Finish fails back.
 func (c *Campaign) Force(ctx context.Context, fault func(), disaster func() (repair func())) error {
 	var repair func()
 	err := c.cycle(ctx, fault, func() (p promoted, err error) {
@@ -180,13 +181,11 @@ func (c *Campaign) verify(ctx context.Context, p promoted) error {
 	if !p.forced {
 		p.point, c.Pause = time.Now(), p.opened.Sub(c.h.lastConfirm)
 	}
-	if err := Retry(ctx, "back up the new primary", func(node int) (err error) {
-		p.contents, err = c.Primary.Contents(ctx, node, c.t.vhost, "?vhost="+c.t.vhost)
-		return err
-	}); err != nil {
+	var err error
+	if p.contents, err = c.contentsOfPrimary(ctx); err != nil {
 		return err
 	}
-	c.h.check(p)
+	c.uncopied = c.h.check(p)
 	for _, q := range c.t.all() {
 		check := func(node int) error { return checkLedger(ctx, c.Primary, node, c.t.vhost, q.brokerName()) }
 		if _, listed := p.contents[q.brokerName()]; !listed {
@@ -210,7 +209,7 @@ func (c *Campaign) violations(when string) error {
 	return nil
 }
 
-// Finish checks that clients receive the tokens that the last promotion found, and deletes the topology.
+// Finish checks that clients receive the tokens that the last promotion found. If that was forced, it fails back. It then deletes the topology.
 func (c *Campaign) Finish(ctx context.Context) error {
 	if err := c.Recover(); err != nil {
 		return err
@@ -229,7 +228,40 @@ func (c *Campaign) Finish(ctx context.Context) error {
 	if err := c.violations("in the final drain of " + c.Primary.Name); err != nil {
 		return err
 	}
+	if c.diverged {
+		if err := c.failBack(ctx); err != nil {
+			return err
+		}
+	}
 	return c.Primary.JSON(ctx, 0, http.MethodDelete, "/api/vhosts/"+c.t.vhost, nil, nil)
+}
+
+// failBack checks that the primary gets the messages that its promotion lacked. Those that a limit may remove are not among them.
+func (c *Campaign) failBack(ctx context.Context) error {
+	if err := (failBack{fenced: c.Standby, primary: c.Primary, acceptLoss: true, logf: c.Logf}).run(ctx, c.Random); err != nil {
+		return err
+	}
+	c.diverged = false
+	contents, err := c.contentsOfPrimary(ctx)
+	if err != nil {
+		return err
+	}
+	places := contents.places()
+	c.h.stats.FailBacks++
+	for _, m := range c.uncopied {
+		if c.h.stats.Accounted++; len(places[m.id]) == 0 {
+			c.h.violation("lost", "%s is in no queue", c.h.describe(m))
+		}
+	}
+	return c.violations("after the fail-back to " + c.Primary.Name)
+}
+
+func (c *Campaign) contentsOfPrimary(ctx context.Context) (contents Contents, err error) {
+	err = Retry(ctx, "back up the new primary", func(node int) (err error) {
+		contents, err = c.Primary.Contents(ctx, node, c.t.vhost, "?vhost="+c.t.vhost)
+		return err
+	})
+	return contents, err
 }
 
 // drain fetches all messages of a queue, and leaves them unacknowledged.

@@ -19,8 +19,9 @@ type promoted struct {
 	contents Contents
 }
 
-// check compares the contents of a promoted cluster with the history. The clients have stopped.
-func (h *history) check(p promoted) {
+// check compares the contents of a promoted cluster with the history. The clients have stopped. It returns the confirmed messages that
+// are missing, and that no acknowledgement or setting could remove.
+func (h *history) check(p promoted) (missing []*message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	point, basis := p.point, "the switchover"
@@ -39,6 +40,9 @@ func (h *history) check(p promoted) {
 	for _, id := range slices.Sorted(maps.Keys(h.messages)) {
 		m := h.messages[id]
 		h.checkMessage(m, places[id], point, basis)
+		if owed(m) && len(places[id]) == 0 {
+			missing = append(missing, m)
+		}
 		tokens[m.token] = append(tokens[m.token], m)
 		if !p.forced && !m.carried && !m.confirmed.IsZero() && m.sent.After(p.opened) {
 			h.violation("two-primaries", "the old primary confirmed %s after the new one opened at %s", h.describe(m), h.at(p.opened))
@@ -50,6 +54,7 @@ func (h *history) check(p promoted) {
 	for queue, stored := range p.contents {
 		h.checkQueue(queue, stored)
 	}
+	return missing
 }
 
 // checkMessage checks that a message was neither lost nor resurrected, as of the recovery point.
@@ -61,7 +66,7 @@ func (h *history) checkMessage(m *message, places []string, point time.Time, bas
 		}
 	}
 	switch {
-	case m.lossy || !m.settling.IsZero() || m.confirmed.IsZero():
+	case !owed(m):
 	case earlier(m.confirmed, point):
 		if h.stats.Present++; len(places) == 0 {
 			h.violation("lost", "%s is in no queue, although it was confirmed before %s", h.describe(m), basis)
