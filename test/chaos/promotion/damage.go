@@ -103,13 +103,13 @@ func (d damage) find(disk Disk) (copies []storedCopy, err error) {
 	return copies, nil
 }
 
-// giveUp waits until the cluster reports messages of a queue that it cannot read, and removes them as an operator would.
-func (s *Site) giveUp(ctx context.Context, queue string) error {
+// giveUp returns when the cluster has removed the messages of a queue that it cannot read, at an operator's request or by itself.
+func (s *Site) giveUp(ctx context.Context, queue string, byOperator bool) error {
 	route := "/api/warren/streams/" + outageVHost + "/" + queue + "/unavailable"
 	return Retry(ctx, "give up the lost messages of "+queue, func(node int) error {
 		_, readErr := s.Contents(ctx, node, outageVHost, "?vhost="+outageVHost) // a node notices the damage when it reads the message
-		if readErr == nil {
-			return nil
+		if readErr == nil || !byOperator {
+			return readErr
 		}
 		return errors.Join(readErr, s.JSON(ctx, node, http.MethodPost, route+"/give-up", struct{}{}, nil))
 	})

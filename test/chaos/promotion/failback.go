@@ -32,7 +32,7 @@ func (o *Outage) failBack(ctx context.Context) error {
 	if err := errors.Join(o.Machines.Recover(), o.Standby.AwaitRole(ctx, "fenced")); err != nil {
 		return err
 	}
-	b := failBack{fenced: o.Standby, primary: o.Primary, logf: o.Logf}
+	b := failBack{fenced: o.Standby, primary: o.Primary, acceptLoss: o.Scenario.fillsStream, logf: o.Logf}
 	if o.Random.IntN(4) == 0 { // the command must resume without storing a message twice
 		o.Link.breakAfter(o.Random.Int64N(int64(o.Sizes.Retention)) >> o.Random.IntN(6))
 		o.Logf("a fail-back over a link that breaks has ended with the error %v", b.command(ctx, 0))

@@ -23,14 +23,15 @@ type Scenario struct {
 	// SharesRounds means that the link is slow, and that small queues must not wait for a backlog of Sizes.Retention.
 	SharesRounds bool
 
-	play func(*Outage, context.Context) error
+	fillsStream bool // a stream is at its limit, so the fail-back needs consent to remove its oldest messages
+	play        func(*Outage, context.Context) error
 }
 
 // Scenarios lists all scenarios.
 func Scenarios() []Scenario {
 	return []Scenario{
-		{Name: "retention", Interruptible: true, Tierable: true, play: (*Outage).outlastRetention},
-		{Name: "small-disks", SmallDisks: true, play: (*Outage).outlastRetention},
+		{Name: "retention", Interruptible: true, Tierable: true, fillsStream: true, play: (*Outage).outlastRetention},
+		{Name: "small-disks", SmallDisks: true, fillsStream: true, play: (*Outage).outlastRetention},
 		{Name: "slow-link", Tierable: true, SharesRounds: true, play: (*Outage).buildBacklog},
 		{Name: "length-limit", Interruptible: true, play: (*Outage).holdTheHead},
 		{Name: "definitions", Interruptible: true, play: (*Outage).changeDefinitions},
@@ -163,7 +164,8 @@ func (o *Outage) lose(ctx context.Context, queue string, d damage, afterward fun
 	if err := d.inflict(ctx, o.Machines, o.Primary); err != nil {
 		return err
 	}
-	if err := o.Primary.giveUp(ctx, queue); err != nil {
+	// A cluster gives up a corrupt log entry by itself after a minute, but never a missing file.
+	if err := o.Primary.giveUp(ctx, queue, d.segmentFiles || o.Random.IntN(2) == 0); err != nil {
 		return err
 	}
 	if err := o.noteLoss(ctx, queue); err != nil {
