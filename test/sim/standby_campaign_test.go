@@ -19,13 +19,13 @@ import (
 )
 
 var (
-	standbyCampaigns   = flag.Int("standby-campaigns", 12, "how many campaigns with a warm standby to run")
+	standbyCampaigns   = flag.Int("standby-campaigns", 13, "how many campaigns with a warm standby to run")
 	standbyScenario    = flag.String("standby-scenario", "", "run only this scenario in the campaigns with a warm standby")
 	standbySweepStride = flag.Int("standby-sweep-stride", 6, "promote a standby at every nth step of its catch-up")
 	standbyRoundTrips  = flag.Int("standby-round-trips", 3, "how many random states to copy to a standby")
 )
 
-// Every third seed injects concurrent faults. The others take the scenarios of an outage in turn, so 12 consecutive seeds cover them all.
+// Every third seed injects concurrent faults. The others take the scenarios of an outage in turn, so the first 13 cover them all.
 func TestStandbyCampaigns(t *testing.T) {
 	var mu sync.Mutex
 	var total promotion.Stats

@@ -23,8 +23,9 @@ type Scenario struct {
 	// SharesRounds means that the link is slow, and that small queues must not wait for a backlog of Sizes.Retention.
 	SharesRounds bool
 
-	fillsStream bool // a stream is at its limit, so the fail-back needs consent to remove its oldest messages
-	play        func(*Outage, context.Context) error
+	fillsStream     bool // a stream is at its limit, so the fail-back needs consent to remove its oldest messages
+	linkStaysBroken bool // until the promotion, so that only the fail-back can notice the primary's other history
+	play            func(*Outage, context.Context) error
 }
 
 // Scenarios lists all scenarios.
@@ -38,6 +39,7 @@ func Scenarios() []Scenario {
 		{Name: "corrupt-queue", play: (*Outage).corruptQueue},
 		{Name: "lost-segment", play: (*Outage).loseSegment},
 		{Name: "disk-copy", play: (*Outage).returnFromCopy},
+		{Name: "unseen-disk-copy", linkStaysBroken: true, play: (*Outage).returnFromCopy},
 	}
 }
 
@@ -251,8 +253,10 @@ func (o *Outage) returnFromCopy(ctx context.Context) error {
 	return o.disaster(ctx, func(c *client) {
 		publish(oneOf(o.Random, 0, count/2, count, 2*count, 2*count, 2*count))(c)
 		c.work()
-		o.Link.repair()
-		c.do(func() error { return o.expectUnchanged(ctx, before) })
+		if !o.Scenario.linkStaysBroken {
+			o.Link.repair()
+			c.do(func() error { return o.expectUnchanged(ctx, before) })
+		}
 	})
 }
 
