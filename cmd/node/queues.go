@@ -77,10 +77,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 			return queue.Freeze{Epoch: p.Epoch, Frozen: p.Frozen, ForcedEpoch: p.ForcedEpoch, CopyEpoch: p.CopyEpoch}
 		},
 		Standby: func() bool { return b.cluster.Meta.Pair().Get().Role == pair.Standby },
-		Closing: func() bool {
-			p := b.cluster.Meta.Pair().Get()
-			return p.Role == pair.Fenced && !p.Frozen
-		},
+		Closing: func() bool { return b.cluster.Meta.Pair().Get().Closed },
 	}
 	b.transient = transient.NewLog(b.cfg.transientBytes(), func(touched []queue.ID) { b.cluster.Engines.Applied(cluster.TransientGroup, touched) })
 	b.transient.Clock = b.clock.Now
