@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -85,7 +86,11 @@ func TestDryRunsSendNoMutatingRequests(t *testing.T) {
 
 func readOnlyNode(t *testing.T) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
+		var body struct {
+			DryRun bool `json:"dry_run"`
+		}
+		previews := r.URL.Path == "/api/standby/failback" && json.NewDecoder(r.Body).Decode(&body) == nil && body.DryRun
+		if r.Method != http.MethodGet && !previews {
 			t.Errorf("a dry run sent %s %s", r.Method, r.URL)
 		}
 		if r.URL.Query().Has("columns") {
