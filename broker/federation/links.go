@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/linkscope"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
@@ -73,25 +74,35 @@ func (l *Link) spec() worker.Spec {
 // Links lists the links required by the definitions, in no particular order. It scans a vhost's exchanges and queues only if a policy in
 // that vhost selects an upstream.
 func Links(t *topology.Topology) (links []*Link) {
-	for vhost, upstreams := range upstreamsByVHost(t) {
-		chosen := make(map[*policy.Policy][]parsedUpstream)
-		for _, p := range t.Policies(vhost, false) {
-			if list := choose(t, vhost, p, upstreams); len(list) > 0 {
-				chosen[p] = list
-			}
+	for _, vhost := range t.VHosts() {
+		links = append(links, linksIn(t, linkscope.Scope{VHost: vhost})...)
+	}
+	return links
+}
+
+// linksIn lists the links of a vhost, or of one of its upstreams.
+func linksIn(t *topology.Topology, scope linkscope.Scope) (links []*Link) {
+	vhost, upstreams := scope.VHost, upstreamsIn(t, scope)
+	if len(upstreams) == 0 {
+		return nil
+	}
+	chosen := make(map[*policy.Policy][]parsedUpstream)
+	for _, p := range t.Policies(vhost, false) {
+		if list := choose(t, vhost, p, upstreams); len(list) > 0 {
+			chosen[p] = list
 		}
-		if len(chosen) == 0 {
-			continue
+	}
+	if len(chosen) == 0 {
+		return nil
+	}
+	for _, x := range t.Exchanges(vhost) {
+		if p, _ := t.ExchangePolicies(x); chosen[p] != nil && federates(x) {
+			links = appendLinks(links, Link{VHost: vhost, Type: ExchangeLink, Name: x.Name, Policy: p.Name}, chosen[p])
 		}
-		for _, x := range t.Exchanges(vhost) {
-			if p, _ := t.ExchangePolicies(x); chosen[p] != nil && federates(x) {
-				links = appendLinks(links, Link{VHost: vhost, Type: ExchangeLink, Name: x.Name, Policy: p.Name}, chosen[p])
-			}
-		}
-		for q, p := range t.EachQueuePolicy(vhost) {
-			if chosen[p] != nil && queueFederates(q) {
-				links = appendLinks(links, Link{VHost: vhost, Type: QueueLink, Name: q.Name, Policy: p.Name}, chosen[p])
-			}
+	}
+	for q, p := range t.EachQueuePolicy(vhost) {
+		if chosen[p] != nil && queueFederates(q) {
+			links = appendLinks(links, Link{VHost: vhost, Type: QueueLink, Name: q.Name, Policy: p.Name}, chosen[p])
 		}
 	}
 	return links
@@ -104,10 +115,26 @@ func exchangeLinks(t *topology.Topology, vhost, name string) []*Link {
 		return nil
 	}
 	p, _ := t.ExchangePolicies(x)
+	return linksUnder(t, p, Link{VHost: vhost, Type: ExchangeLink, Name: name})
+}
+
+// queueLinks lists the links that the definitions require for one queue.
+func queueLinks(t *topology.Topology, vhost, name string) []*Link {
+	q := t.Queue(vhost, name)
+	if q == nil || !queueFederates(q) {
+		return nil
+	}
+	p, _ := t.QueuePolicies(q)
+	return linksUnder(t, p, Link{VHost: vhost, Type: QueueLink, Name: name})
+}
+
+// linksUnder lists the links of an exchange or queue whose policy is p, which may be nil.
+func linksUnder(t *topology.Topology, p *policy.Policy, base Link) []*Link {
 	if p == nil {
 		return nil
 	}
-	return appendLinks(nil, Link{VHost: vhost, Type: ExchangeLink, Name: name, Policy: p.Name}, choose(t, vhost, p, upstreamsByVHost(t)[vhost]))
+	base.Policy = p.Name
+	return appendLinks(nil, base, choose(t, base.VHost, p, upstreamsIn(t, linkscope.Scope{VHost: base.VHost})))
 }
 
 func federates(x *topology.Exchange) bool { return x.Name != "" && !x.Internal }
@@ -136,18 +163,14 @@ type parsedUpstream struct {
 	err error
 }
 
-// upstreamsByVHost parses all upstreams and returns them grouped by vhost and sorted by name.
-func upstreamsByVHost(t *topology.Topology) map[string][]parsedUpstream {
-	all := make(map[string][]parsedUpstream)
-	for _, p := range t.Parameters() {
-		if p.Component != UpstreamComponent {
-			continue
-		}
+// upstreamsIn parses the upstreams in a scope, and returns them sorted by name.
+func upstreamsIn(t *topology.Topology, scope linkscope.Scope) (all []parsedUpstream) {
+	for _, p := range scope.Parameters(t, UpstreamComponent) {
 		u, err := ParseUpstream(p.Name, p.Value)
 		if err != nil {
 			err = fmt.Errorf("invalid upstream %q: %w", p.Name, err)
 		}
-		all[p.VHost] = append(all[p.VHost], parsedUpstream{u, err})
+		all = append(all, parsedUpstream{u, err})
 	}
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/internal/linkscope"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
@@ -42,9 +43,20 @@ func NewProvider(cfg Config) *Provider { return &Provider{cfg: cfg} }
 // Apply wakes the exchange links whose bindings have changed. It does not block.
 func (p *Provider) Apply(changes []topology.Change) { p.watchers.notify(changes) }
 
+var _ linkscope.Lister[worker.Spec] = (*Provider)(nil)
+
 // Specs lists the wanted links.
-func (p *Provider) Specs(t *topology.Topology) []worker.Spec {
-	links := Links(t)
+func (p *Provider) Specs(t *topology.Topology) []worker.Spec { return p.specsOf(t, Links(t)) }
+
+// SpecsIn is like Specs, for the links in a scope. It is for Warren's own use.
+func (p *Provider) SpecsIn(t *topology.Topology, scope linkscope.Scope) []worker.Spec {
+	if scope.Resource != "" {
+		return p.specsOf(t, append(exchangeLinks(t, scope.VHost, scope.Resource), queueLinks(t, scope.VHost, scope.Resource)...))
+	}
+	return p.specsOf(t, linksIn(t, scope))
+}
+
+func (p *Provider) specsOf(t *topology.Topology, links []*Link) []worker.Spec {
 	specs := make([]worker.Spec, len(links))
 	cluster := t.ClusterName(p.cfg.ClusterName)
 	for i, l := range links {

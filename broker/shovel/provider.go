@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/linkscope"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
@@ -37,29 +38,43 @@ func (p *Provider) now() time.Time {
 	return p.Clock()
 }
 
+var _ linkscope.Lister[worker.Spec] = (*Provider)(nil)
+
 // Specs lists all shovels, including malformed ones.
 func (p *Provider) Specs(t *topology.Topology) (specs []worker.Spec) {
 	for _, x := range t.Parameters() {
-		if x.Component != topology.ShovelComponent {
-			continue
+		if x.Component == topology.ShovelComponent {
+			specs = append(specs, specOf(t, x))
 		}
-		spec := worker.Spec{Key: worker.Key{Kind: worker.Shovel, VHost: x.VHost, Name: x.Name}, Parameter: x.Name, Info: map[string]any{}}
-		if d, err := Parse(x.Name, x.Value); err != nil {
-			spec.Err = errors.New("invalid definition: " + strings.ReplaceAll(err.Error(), "\n", "; "))
-		} else {
-			spec.Definition, spec.ReconnectDelay = d, d.reconnectDelay
-			spec.Sticky = d.sticky()
-			link, _ := t.Link(x.VHost, x.Component, x.Name)
-			d.revision = link.Revision
-			if d.usesJSON(t.Level()) {
-				spec.KeepCheckpointPrefix = checkpointPrefix
-			}
-			d.source.describe(spec.Info)
-			d.destination.describe(spec.Info)
-		}
-		specs = append(specs, spec)
 	}
 	return specs
+}
+
+// SpecsIn is like Specs, for the shovels in a scope. It is for Warren's own use.
+func (p *Provider) SpecsIn(t *topology.Topology, scope linkscope.Scope) (specs []worker.Spec) {
+	for _, x := range scope.Parameters(t, topology.ShovelComponent) {
+		specs = append(specs, specOf(t, x))
+	}
+	return specs
+}
+
+func specOf(t *topology.Topology, x topology.Parameter) worker.Spec {
+	spec := worker.Spec{Key: worker.Key{Kind: worker.Shovel, VHost: x.VHost, Name: x.Name}, Parameter: x.Name, Info: map[string]any{}}
+	d, err := Parse(x.Name, x.Value)
+	if err != nil {
+		spec.Err = errors.New("invalid definition: " + strings.ReplaceAll(err.Error(), "\n", "; "))
+		return spec
+	}
+	spec.Definition, spec.ReconnectDelay = d, d.reconnectDelay
+	spec.Sticky = d.sticky()
+	link, _ := t.Link(x.VHost, x.Component, x.Name)
+	d.revision = link.Revision
+	if d.usesJSON(t.Level()) {
+		spec.KeepCheckpointPrefix = checkpointPrefix
+	}
+	d.source.describe(spec.Info)
+	d.destination.describe(spec.Info)
+	return spec
 }
 
 // attempt is one execution of a shovel. An attempt lasts as long as its source connection.

@@ -1,123 +1,199 @@
 package worker
 
 import (
-	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/linkscope"
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
 )
+
+// upstreamSetComponent is the component of the parameters that define sets of federation upstreams.
+const upstreamSetComponent = "federation-upstream-set"
 
 // defined describes a worker (a shovel or federation link) as it appears in the cluster's definitions. It is immutable.
 type defined struct {
 	Spec
 	topology.Link
-	since time.Time // when this node first saw the current revision and pause state
+	pauseReason string
+	since       time.Time // when this node first saw the current revision and pause state
 }
 
 // runnable reports whether the worker should run: it is not paused, and its definition is valid.
 func (d *defined) runnable() bool { return d.Pause == topology.NotPaused && d.Err == nil }
 
-// catalog caches the list of shovels and federation links that the providers derive from the definitions.
+// listing has the defined workers.
+type listing struct {
+	byKey   map[Key]*defined
+	sorted  []*defined
+	version uint64 // increases with every change
+}
+
+// appendWanted appends the workers in the form that the meta leader assigns.
+func (l *listing) appendWanted(wanted []workerstate.Wanted) []workerstate.Wanted {
+	for _, d := range l.sorted {
+		wanted = append(wanted, workerstate.Wanted{
+			Key: d.Key, Revision: d.Revision, KeepCheckpoint: d.KeepCheckpoint, KeepCheckpointPrefix: d.KeepCheckpointPrefix,
+			Sticky: d.Sticky, Runnable: d.runnable(),
+		})
+	}
+	return wanted
+}
+
+// replace replaces the workers in the scopes with those of fresh, which it consumes. An unchanged worker keeps its identity.
+func (l *listing) replace(stale scopes, fresh map[Key]*defined) {
+	l.sorted = slices.DeleteFunc(l.sorted, func(old *defined) bool {
+		d := fresh[old.Key]
+		if d == nil && !stale.cover(&old.Spec) {
+			return false
+		}
+		if d != nil && d.Link == old.Link {
+			if reflect.DeepEqual(&d.Spec, &old.Spec) {
+				delete(fresh, old.Key)
+				return false
+			}
+			d.since = old.since
+		}
+		delete(l.byKey, old.Key)
+		l.version++
+		return true
+	})
+	for key, d := range fresh {
+		l.byKey[key], l.sorted = d, append(l.sorted, d)
+		l.version++
+	}
+	slices.SortFunc(l.sorted, func(a, b *defined) int { return a.Key.Compare(b.Key) })
+}
+
+type (
+	parameterName  struct{ component, name string }
+	parameterState struct {
+		value any
+		link  topology.Link
+		seen  uint64 // the last comparison that found the parameter
+	}
+)
+
+// catalog caches the shovels and federation links that the providers derive from the definitions. After a change, it lists only the
+// workers that the change can affect.
 type catalog struct {
 	definitions Definitions
 	providers   map[Kind]Provider
-	outdated    atomic.Bool
-	inUse       atomic.Bool // whether any shovel or federation upstream exists; updated when parameters change
+	changes     changeTracker
 
-	mu      sync.Mutex
-	workers map[Key]*defined // replaced, never modified
-	wanted  []workerstate.Wanted
+	mu          sync.Mutex
+	workers     listing
+	level       uint64
+	parameters  map[string]map[parameterName]parameterState // by virtual host, because a topology.Change does not name the parameter
+	comparisons uint64
 }
 
-// changed records changes to the definitions and reports whether they can affect a worker. Calls must not overlap.
-func (c *catalog) changed(changes []topology.Change) (relevant bool) {
-	var parameters bool
-	for _, change := range changes {
-		switch change.Kind {
-		case topology.Reset, topology.ParametersChanged, topology.VHostRemoved:
-			parameters = true
-		case topology.BindingAdded, topology.BindingRemoved:
-		case topology.QueueAdded, topology.QueueRemoved, topology.ExchangeAdded, topology.ExchangeRemoved:
-			relevant = relevant || (c.inUse.Load() && (len(changes) > maxExamined || c.mayBeFederated(&change)))
-		default:
-			relevant = relevant || c.inUse.Load()
-		}
+func newCatalog(definitions Definitions, providers map[Kind]Provider) *catalog {
+	return &catalog{
+		definitions: definitions, providers: providers, changes: changeTracker{definitions: definitions},
+		workers: listing{byKey: make(map[Key]*defined)}, parameters: make(map[string]map[parameterName]parameterState),
 	}
-	if parameters {
-		c.definitions.View(func(t *topology.Topology) {
-			inUse := t.Level() >= level.Third && t.HasLinks()
-			relevant = c.inUse.Swap(inUse) || inUse
-		})
-	}
-	if relevant {
-		c.outdated.Store(true)
-	}
-	return relevant
 }
 
-// maxExamined is the most changes of one entry that are matched against the policies. A longer entry makes the catalog outdated.
-const maxExamined = 64
-
-// mayBeFederated reports whether a policy with a federation key matches an added or removed queue or exchange. Most declarations then do not
-// cause a new list. A standby can get the removal of both a queue and its policy in one entry, so there every change counts.
-func (c *catalog) mayBeFederated(change *topology.Change) (federated bool) {
-	c.definitions.View(func(t *topology.Topology) {
-		var matching []*policy.Policy
-		if q := change.Queue; q != nil {
-			matching = t.MatchingPolicies(q.VHost, false, policy.KindOf(q.Arguments), q.Name)
-		} else if x := change.Exchange; x != nil {
-			matching = t.MatchingPolicies(x.VHost, false, policy.Exchange, x.Name)
-		}
-		federated = t.Closed() != nil
-		for _, p := range matching {
-			for key := range p.Definition {
-				federated = federated || strings.HasPrefix(key, topology.UpstreamComponent)
-			}
-		}
-	})
-	return federated
-}
-
-// current returns the defined workers, by key and as a sorted list.
-func (c *catalog) current() (map[Key]*defined, []workerstate.Wanted) {
+// read calls use with the current workers. It may keep a *defined, but no other part of the listing.
+func (c *catalog) read(use func(*listing)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.outdated.Swap(false) {
-		c.workers, c.wanted = c.list(), nil
-		for _, key := range slices.SortedFunc(maps.Keys(c.workers), Key.Compare) {
-			d := c.workers[key]
-			c.wanted = append(c.wanted, workerstate.Wanted{
-				Key: key, Revision: d.Revision, KeepCheckpoint: d.KeepCheckpoint, KeepCheckpointPrefix: d.KeepCheckpointPrefix,
-				Sticky: d.Sticky, Runnable: d.runnable(),
-			})
-		}
-	}
-	return c.workers, c.wanted
-}
-
-func (c *catalog) list() map[Key]*defined {
-	workers, now := make(map[Key]*defined, len(c.workers)), time.Now()
+	o := c.changes.take()
+	var fresh map[Key]*defined
 	c.definitions.View(func(t *topology.Topology) {
-		if t.Level() < level.Third || !t.HasLinks() {
-			return
-		}
-		for kind, provider := range c.providers {
-			for _, spec := range provider.Specs(t) {
-				link, _ := t.Link(spec.Key.VHost, kind.Component(), spec.Parameter)
-				d := &defined{Spec: spec, Link: link, since: now}
-				if old := c.workers[spec.Key]; old != nil && old.Link == link {
-					d.since = old.since
+		if o.all || t.Level() != c.level { // a Spec can depend on the level, whose rise is not a topology.Change
+			c.level, o.scopes = t.Level(), scopes{{kind: Shovel}: true, {kind: Federation}: true}
+			clear(c.parameters)
+			for _, vhost := range t.VHosts() {
+				c.compareParameters(t, vhost)
+			}
+		} else {
+			for vhost := range o.parameters {
+				for _, s := range c.compareParameters(t, vhost) {
+					add(&o.scopes, s)
 				}
-				workers[spec.Key] = d
 			}
 		}
+		if len(o.scopes) > 0 && t.Level() >= level.Third && t.HasLinks() {
+			fresh = c.list(t, o.scopes)
+		}
 	})
+	if len(o.scopes) > 0 {
+		c.workers.replace(o.scopes, fresh)
+	}
+	use(&c.workers)
+}
+
+// compareParameters returns the scopes of a virtual host's parameters that have changed since the last call.
+func (c *catalog) compareParameters(t *topology.Topology, vhost string) (changed []scope) {
+	c.comparisons++
+	known := c.parameters[vhost]
+	for _, p := range t.ParametersIn(vhost) {
+		if !isLink(p) && p.Component != upstreamSetComponent {
+			continue
+		}
+		name := parameterName{p.Component, p.Name}
+		link, _ := t.Link(vhost, p.Component, p.Name)
+		if old, found := known[name]; !found || old.link != link || !reflect.DeepEqual(old.value, p.Value) {
+			changed = append(changed, name.scope(vhost))
+		}
+		if known == nil {
+			known = make(map[parameterName]parameterState)
+			c.parameters[vhost] = known
+		}
+		known[name] = parameterState{p.Value, link, c.comparisons}
+	}
+	for name, state := range known {
+		if state.seen != c.comparisons {
+			changed = append(changed, name.scope(vhost))
+			delete(known, name)
+		}
+	}
+	if len(known) == 0 {
+		delete(c.parameters, vhost)
+	}
+	if len(changed) > maxExamined {
+		return []scope{vhostScope(Shovel, vhost), vhostScope(Federation, vhost)}
+	}
+	return changed
+}
+
+// scope returns the workers that depend on the parameter.
+func (n parameterName) scope(vhost string) scope {
+	switch {
+	case n.component == topology.ShovelComponent:
+		return scope{Shovel, linkscope.Scope{VHost: vhost, Parameter: n.name}}
+	case n.component == topology.UpstreamComponent && n.name == strings.TrimSpace(n.name):
+		return scope{Federation, linkscope.Scope{VHost: vhost, Parameter: n.name}}
+	}
+	// An upstream whose name has spaces around it takes over the references that would otherwise mean the trimmed name.
+	return vhostScope(Federation, vhost)
+}
+
+// list returns the workers in the scopes. For a provider that is not a linkscope.Lister, it widens the scopes to all of its workers.
+func (c *catalog) list(t *topology.Topology, stale scopes) map[Key]*defined {
+	workers, now := make(map[Key]*defined), time.Now()
+	for kind, provider := range c.providers {
+		var specs []Spec
+		if lister, can := provider.(linkscope.Lister[Spec]); !can || stale[scope{kind: kind}] {
+			specs, stale[scope{kind: kind}] = provider.Specs(t), true
+		} else {
+			for s := range stale {
+				if whole := vhostScope(kind, s.VHost); s.kind == kind && (s == whole || !stale[whole]) {
+					specs = append(specs, lister.SpecsIn(t, s.Scope)...)
+				}
+			}
+		}
+		for _, spec := range specs {
+			link, _ := t.Link(spec.Key.VHost, kind.Component(), spec.Parameter)
+			workers[spec.Key] = &defined{Spec: spec, Link: link, pauseReason: PauseReason(kind, link.Pause), since: now}
+		}
+	}
 	return workers
 }

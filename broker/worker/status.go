@@ -102,31 +102,32 @@ func (s *Supervisor) ReportsOf(keys []Key) (reports []Report) {
 }
 
 // Statuses returns the status of every defined worker selected by match, sorted by key. The collect callback must return their reports from all
-// reachable nodes. It is not called if no worker matches.
+// reachable nodes. It is not called if no worker matches. The match callback must not call the supervisor.
 func (s *Supervisor) Statuses(match func(Key) bool, collect func() []Report) []Status {
-	workers, wanted := s.catalog.current()
-	var keys []Key
-	for _, w := range wanted {
-		if match(w.Key) {
-			keys = append(keys, w.Key)
+	var workers []*defined
+	s.catalog.read(func(l *listing) {
+		for _, d := range l.sorted {
+			if match(d.Key) {
+				workers = append(workers, d)
+			}
 		}
-	}
-	if len(keys) == 0 {
+	})
+	if len(workers) == 0 {
 		return nil
 	}
 	reports := make(map[uint64]Report)
 	for _, r := range collect() {
 		reports[r.Generation] = r
 	}
-	records := make([]workerstate.Record, len(keys))
+	records := make([]workerstate.Record, len(workers))
 	s.cfg.Store.Read(func(state *workerstate.State) {
-		for i, key := range keys {
-			records[i], _ = state.Record(key)
+		for i, d := range workers {
+			records[i], _ = state.Record(d.Key)
 		}
 	})
-	list, closed := make([]Status, len(keys)), s.cfg.Closed()
-	for i, key := range keys {
-		list[i] = s.status(workers[key], &records[i], reports)
+	list, closed := make([]Status, len(workers)), s.cfg.Closed()
+	for i, d := range workers {
+		list[i] = s.status(d, &records[i], reports)
 		if closed != "" && list[i].State != Paused {
 			list[i].State, list[i].Reason = Paused, closed
 		}
@@ -145,7 +146,7 @@ func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint6
 	}
 	switch {
 	case d.Pause != topology.NotPaused:
-		status.State, status.Reason = Paused, PauseReason(d.Key.Kind, d.Pause)
+		status.State, status.Reason = Paused, d.pauseReason
 	case d.Err != nil:
 		status.State, status.Reason = Failed, d.Err.Error()
 	case r.Owner.Generation == 0 || r.Removed:

@@ -42,14 +42,15 @@ type Config struct {
 // Supervisor runs the workers that are assigned to this node.
 type Supervisor struct {
 	cfg     Config
-	catalog catalog
+	catalog *catalog
 	batcher batcher
 	wake    chan struct{}
 	runs    sync.WaitGroup
 
 	// Only Run's goroutine uses these.
 	verified time.Time // last time that this node held the metadata lease
-	planned  []workerstate.Wanted
+	planned  uint64    // the version of the catalog at the last call of Replan
+	records  ownRecords
 
 	mu        sync.Mutex
 	slots     map[Key]*slot
@@ -63,14 +64,15 @@ func New(cfg Config) *Supervisor {
 	}
 	s := &Supervisor{
 		cfg:       cfg,
-		catalog:   catalog{definitions: cfg.Definitions, providers: cfg.Providers},
+		catalog:   newCatalog(cfg.Definitions, cfg.Providers),
 		batcher:   batcher{store: cfg.Store, wake: make(chan struct{}, 1)},
 		wake:      make(chan struct{}, 1),
+		records:   ownRecords{index: make(map[Key]int)},
 		slots:     make(map[Key]*slot),
 		releasing: make(map[workerstate.Assignment]bool),
 	}
 	cfg.Definitions.Watch(func(changes []topology.Change) {
-		if s.catalog.changed(changes) {
+		if s.catalog.changes.record(changes) {
 			wait.Signal(s.wake)
 		}
 	})
@@ -83,8 +85,9 @@ func (s *Supervisor) Recheck() { wait.Signal(s.wake) }
 
 // Run supervises the workers until ctx ends, and then stops them.
 func (s *Supervisor) Run(ctx context.Context) error {
+	var wanted []workerstate.Wanted // reused, because the leader is done with one list before it asks for the next
 	s.cfg.Store.Manage(func() []workerstate.Wanted {
-		_, wanted := s.catalog.current()
+		s.catalog.read(func(l *listing) { wanted = l.appendWanted(wanted[:0]) })
 		return wanted
 	})
 	// The batcher must outlive ctx, because workers save their last checkpoints while they are stopping.
@@ -144,27 +147,37 @@ func (s *Supervisor) reconcile() (active bool) {
 	// The state is read twice. The first read only decides whether the metadata lease must be checked. That check guarantees freshness only
 	// for later reads, hence the second read. The definitions are read after the assignments, so that no assignment refers to a newer
 	// definition than the one read.
-	records := s.ownRecords()
-	workers, _ := s.catalog.current()
-	for key, r := range records {
-		d := workers[key]
-		active = active || (r.Owner.Process == s.cfg.Self && d != nil && d.runnable())
-	}
+	s.records.load(s.cfg.Store, s.cfg.Self)
+	s.catalog.read(func(l *listing) {
+		active = slices.ContainsFunc(s.records.list, func(r workerstate.Record) bool {
+			d := l.byKey[r.Key]
+			return r.Owner.Process == s.cfg.Self && d != nil && d.runnable()
+		})
+	})
 	owned := active && s.verify()
 	if active {
-		records = s.ownRecords()
+		s.records.load(s.cfg.Store, s.cfg.Self)
 	}
-	workers, wanted := s.catalog.current()
-	if !slices.Equal(wanted, s.planned) {
-		s.planned = wanted
+	var version uint64
+	s.catalog.read(func(l *listing) {
+		version = l.version
+		active = s.updateSlots(l.byKey, owned) && active
+	})
+	if version != s.planned {
+		s.planned = version
 		s.cfg.Store.Replan()
 	}
+	return active
+}
+
+// updateSlots stops and starts workers, and reports whether the cluster may run any. It allocates nothing for an unchanged worker.
+func (s *Supervisor) updateSlots(workers map[Key]*defined, owned bool) (open bool) {
 	closed := s.cfg.Closed() != "" // read after the definitions, so that a copied deletion cannot trigger a cleanup upstream
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, slot := range s.slots {
-		r, d := records[key], workers[key]
+		r, d := s.records.get(key), workers[key]
 		if cause := s.stopCause(slot, &r, d, owned, closed); cause != nil {
 			slot.stop(cause)
 		}
@@ -178,27 +191,42 @@ func (s *Supervisor) reconcile() (active bool) {
 	if closed {
 		return false
 	}
-	for key, r := range records {
-		s.release(&r)
-		if d := workers[key]; d != nil && r.Owner.Process == s.cfg.Self {
-			s.start(&r, d, owned)
+	for i := range s.records.list {
+		r := &s.records.list[i]
+		s.release(r.Key, r.Stopping)
+		if d := workers[r.Key]; d != nil && r.Owner.Process == s.cfg.Self {
+			s.start(r, d, owned)
 		}
 	}
-	return active
+	return true
 }
 
-// ownRecords returns the records of the workers that this process owns, or used to own and has not released yet.
-func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
-	records := make(map[Key]workerstate.Record)
-	own := func(a workerstate.Assignment) bool { return a.Process == s.cfg.Self }
-	s.cfg.Store.Read(func(state *workerstate.State) {
+// ownRecords has the records of the workers that this process owns, or used to own and has not released yet. It reuses its memory.
+type ownRecords struct {
+	list  []workerstate.Record
+	index map[Key]int
+}
+
+func (o *ownRecords) load(store Store, self workerstate.Process) {
+	o.list = o.list[:0]
+	clear(o.index)
+	own := func(a workerstate.Assignment) bool { return a.Process == self }
+	store.Read(func(state *workerstate.State) {
 		for r := range state.Records() {
 			if own(r.Owner) || slices.ContainsFunc(r.Stopping, own) {
-				records[r.Key] = r
+				o.index[r.Key], o.list = len(o.list), append(o.list, r)
 			}
 		}
 	})
-	return records
+	clear(o.list[len(o.list):cap(o.list)]) // frees the checkpoints of former workers
+}
+
+// get returns a worker's record, or the zero record.
+func (o *ownRecords) get(key Key) workerstate.Record {
+	if i, found := o.index[key]; found {
+		return o.list[i]
+	}
+	return workerstate.Record{}
 }
 
 // stopCause returns the reason to stop a slot's worker, or nil if the worker may continue. If the worker's stored record no longer lists
@@ -245,7 +273,7 @@ func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 	slot.adopt(d, r.Owner)
 	switch {
 	case d.Pause != topology.NotPaused:
-		slot.set(Paused, PauseReason(d.Key.Kind, d.Pause))
+		slot.set(Paused, d.pauseReason)
 	case d.Err != nil:
 		slot.set(Failed, d.Err.Error())
 	case r.Revision != d.Revision || len(r.Stopping) > 0:
@@ -258,14 +286,14 @@ func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 }
 
 // release tells the meta group that this process has stopped a reassigned worker, so the new owner can start. The caller holds mu.
-func (s *Supervisor) release(r *workerstate.Record) {
-	for _, a := range r.Stopping {
-		slot := s.slots[r.Key]
+func (s *Supervisor) release(key Key, stopping []workerstate.Assignment) {
+	for _, a := range stopping {
+		slot := s.slots[key]
 		if a.Process != s.cfg.Self || s.releasing[a] || (slot != nil && !slot.idle()) {
 			continue
 		}
 		s.releasing[a] = true
-		s.batcher.submit(workerstate.Command{Action: workerstate.Release, Key: r.Key, Assignment: a}, func(err error) {
+		s.batcher.submit(workerstate.Command{Action: workerstate.Release, Key: key, Assignment: a}, func(err error) {
 			s.mu.Lock()
 			delete(s.releasing, a)
 			s.mu.Unlock()
@@ -315,8 +343,9 @@ var (
 
 // Restart restarts a worker anywhere in the cluster, skipping any retry backoff.
 func (s *Supervisor) Restart(ctx context.Context, key Key) error {
-	workers, _ := s.catalog.current()
-	switch d := workers[key]; {
+	var d *defined
+	s.catalog.read(func(l *listing) { d = l.byKey[key] })
+	switch {
 	case d == nil:
 		return ErrNotFound
 	case d.Pause != topology.NotPaused:

@@ -8,15 +8,13 @@
 // When a suspended process resumes, it can move a few messages before its next lease check. This can duplicate messages but cannot lose
 // them. Checkpoints from that process are refused.
 //
-// # Locks
-//
-// catalog.mu is held while the definitions are read. Supervisor.mu is taken before slot.mu. Neither of those two locks is held during a
-// call to the Store.
+// A change of the definitions makes the catalog list only the workers that it can affect. The supervisor then passes over all workers of
+// its node, but allocates nothing for the unchanged ones.
 //
 // # Locks
 //
-// catalog.mu is taken before meta's state lock. Supervisor.mu is taken before slot.mu, and slot.mu before the locks of a worker's
-// statistics.
+// The order is catalog.mu, changeTracker.mu, and meta's state lock. catalog.mu also precedes Supervisor.mu, which precedes slot.mu and
+// then the locks of a worker's statistics. None of them is held during a call to the Store.
 package worker
 
 import (
@@ -66,8 +64,8 @@ var ErrFinished = errors.New("finished")
 // Provider defines and runs the workers of one kind.
 type Provider interface {
 	// Specs lists the defined workers, including paused and malformed workers. Every node calls Specs with the definitions read-locked, so
-	// Specs must be fast and depend only on t. The call is skipped if only bindings changed, if the cluster is below level 3, or if no
-	// shovel or federation upstream exists.
+	// Specs must be fast and depend only on t. The call is skipped if a change cannot affect a shovel or federation link, if the
+	// cluster is below level 3, or if no shovel or federation upstream exists.
 	Specs(t *topology.Topology) []Spec
 	// Run makes one attempt to run a worker. It returns on failure or when ctx ends. The error is shown to operators and must contain no
 	// secrets. After ctx ends, Run must return within 20 s, or within 2 s if context.Cause(ctx) is ErrFenced or ErrShutdown.

@@ -35,13 +35,16 @@ type Cluster struct {
 // Plan returns the next commands needed to reconcile the state with the wanted workers.
 func (s *State) Plan(wanted []Wanted, c Cluster) (batch []Command) {
 	loads := make(map[Kind]load)
-	defined := make(map[Key]bool, len(wanted))
+	undefined := len(s.records)
 	for _, w := range wanted {
-		defined[w.Key] = true
 		if loads[w.Key.Kind] == nil {
 			loads[w.Key.Kind] = make(load)
 		}
-		if owner := s.records[w.Key].Owner.Process; owner != (Process{}) {
+		r, known := s.records[w.Key]
+		if known {
+			undefined--
+		}
+		if owner := r.Owner.Process; owner != (Process{}) {
 			loads[w.Key.Kind][owner]++
 		}
 	}
@@ -53,9 +56,16 @@ func (s *State) Plan(wanted []Wanted, c Cluster) (batch []Command) {
 				Revision: w.Revision, KeepCheckpoint: w.keeps(r.Checkpoint)})
 		}
 	}
+	var defined map[Key]bool // needed only after a deletion
+	if undefined != 0 {
+		defined = make(map[Key]bool, len(wanted))
+		for _, w := range wanted {
+			defined[w.Key] = true
+		}
+	}
 	assigned := len(batch)
 	for key, r := range s.records {
-		if !defined[key] && !r.Removed {
+		if defined != nil && !defined[key] && !r.Removed {
 			batch = append(batch, Command{Action: Remove, Key: key, Assignment: r.Owner})
 		}
 		for _, a := range r.Stopping {

@@ -49,7 +49,7 @@ const (
 	everything = `"configure":".*","write":".*","read":".*"`
 	selection  = `{"filter":{"routing_key":"k"},"limit":1`
 	allQueues  = `"vhost_pattern":".*","queue_pattern":".*"`
-	shovel     = `{"value":{"src-uri":"amqp://","src-queue":"shovel-in","dest-uri":"amqp://","dest-queue":"shovel-out"}}`
+	shovelBody = `{"value":{"src-uri":"amqp://","src-queue":"shovel-in","dest-uri":"amqp://","dest-queue":"shovel-out"}}`
 	oneQueue   = `{"backup":"1","level":6,"queues":[{"vhost":"/","name":"scratch"}]}`
 )
 
@@ -196,7 +196,7 @@ func (s *site) addDevice() {
 }
 
 func (s *site) addShovel() {
-	s.do("PUT /api/parameters/shovel/%2F/probe "+shovel, nil)
+	s.do("PUT /api/parameters/shovel/%2F/probe "+shovelBody, nil)
 	s.do("PUT /api/shovels/vhost/%2F/probe/resume", nil)
 	s.await("the shovel runs", func() bool {
 		var list []struct{ State string }
