@@ -24,7 +24,7 @@ func LinkRoutes(link standby.Link) (routes []api.Route) {
 		return nil
 	}
 	for _, name := range []string{standby.CallPair, standby.CallExchange, standby.CallRound, standby.CallPositions, standby.CallFailback} {
-		cost := api.Total // pairing makes the nodes check all shovels and federation links
+		cost := api.Total // pairing reads the queues of every group, to find the lowest queue ID in use
 		if name == standby.CallExchange {
 			cost = api.Constant
 		}
