@@ -5,11 +5,9 @@ package growth
 import (
 	"maps"
 	"math"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/internal/testtier"
 )
@@ -23,7 +21,8 @@ var (
 
 const factor = 10
 
-const smallRepetitions = 4
+// The small site repeats each operation smallRepetitions times. The large site repeats it only while it exceeds its limit.
+const smallRepetitions, largeRepetitions = 4, 60
 
 type class string
 
@@ -53,27 +52,23 @@ type operation struct {
 	name         string
 	class        class
 	prepare, run func()
-}
-
-func allocated(run func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	run()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
+	handlerOnly  bool // see recipe.handlerOnly
 }
 
 // measure returns the least that a repetition allocates, because the node's background work can only add to it. It stops early at enough.
 func (o *operation) measure(repetitions int, enough uint64) uint64 {
-	least := uint64(math.MaxUint64)
+	least, count := uint64(math.MaxUint64), allocated
+	if o.handlerOnly {
+		count = allocatedByHandlers
+	}
 	for i := 0; i < repetitions && least > enough; i++ {
-		if i >= smallRepetitions {
-			time.Sleep(100 * time.Millisecond) // a burst of background work must not cover all repetitions
-		}
 		if o.prepare != nil {
 			o.prepare()
 		}
-		least = min(least, allocated(o.run))
+		if i >= smallRepetitions {
+			awaitQuiet() // after the preparation, which can start background work itself
+		}
+		least = min(least, count(o.run))
 	}
 	return least
 }
@@ -81,12 +76,14 @@ func (o *operation) measure(repetitions int, enough uint64) uint64 {
 // TestCostsGrowAsDeclared must not run in parallel with another test, because it counts the allocations of the whole process.
 func TestCostsGrowAsDeclared(t *testing.T) {
 	small := make(map[string]uint64)
-	visit(t, smallSize, func(_ *testing.T, o *operation, repeatable bool) {
+	visit(t, smallSize, func(t *testing.T, o *operation, repeatable bool) {
 		repetitions := 1
 		if repeatable {
 			repetitions = smallRepetitions
 		}
-		small[o.name] = o.measure(repetitions, 0)
+		if small[o.name] = o.measure(repetitions, 0); small[o.name] == 0 {
+			t.Errorf("no allocation of %s was counted", o.name)
+		}
 	})
 	if t.Failed() {
 		return
@@ -99,7 +96,7 @@ func TestCostsGrowAsDeclared(t *testing.T) {
 		delete(small, o.name)
 		repetitions, limit := 1, o.limit(before)
 		if repeatable {
-			repetitions = 15
+			repetitions = largeRepetitions
 		}
 		bytes := o.measure(repetitions, limit)
 		t.Logf("%-8s %9d %9d  %s", o.class, before, bytes, o.name)
@@ -152,16 +149,19 @@ type stage struct {
 }
 
 // measure checks a route against its declared class. It calls run once, which should wait for the work that the route starts.
-func (s *stage) measure(route string, run func()) { s.checkRoute(route, run, false) }
+func (s *stage) measure(route string, run func()) { s.checkRoute(route, nil, run, false) }
 
 // repeat is like measure, for a route that can be called repeatedly.
-func (s *stage) repeat(route string, run func()) { s.checkRoute(route, run, true) }
+func (s *stage) repeat(route string, run func()) { s.checkRoute(route, nil, run, true) }
 
-func (s *stage) checkRoute(route string, run func(), repeatable bool) {
+// alternate is like repeat, for a route whose effect the preparation undoes.
+func (s *stage) alternate(route string, prepare, run func()) { s.checkRoute(route, prepare, run, true) }
+
+func (s *stage) checkRoute(route string, prepare, run func(), repeatable bool) {
 	c, known := s.routes[route]
 	if !known {
 		s.Fatalf("%s is not a route with a staged recipe", route)
 	}
 	delete(s.routes, route)
-	s.check(s.T, &operation{name: route, class: c, run: run}, repeatable)
+	s.check(s.T, &operation{name: route, class: c, prepare: prepare, run: run}, repeatable)
 }

@@ -43,6 +43,9 @@ type recipe struct {
 	refused int
 	// disruptive routes come last, because they close the background's connections.
 	disruptive bool
+	// handlerOnly counts only the allocations of the route's handler. It is for a route whose duration follows the total, so that no
+	// repetition fits between two rounds of the node's periodic work.
+	handlerOnly bool
 }
 
 const (
@@ -68,6 +71,7 @@ var recipes = []recipe{
 	// This route needs an object store, and writes one object.
 	{match: `/object-store/claim$`, refused: 503},
 
+	{match: `/gc$|/collection$`, handlerOnly: true},
 	{match: `/maintenance$|/suspension$`, disruptive: true},
 	{match: `/limits/memory$`, body: `{"value":"0.6"}`},
 	{match: `/limits/disk$`, body: `{"value":"1MB"}`},
@@ -357,7 +361,7 @@ func (s *site) routeOperations(staged stagedRoutes) []operation {
 func (s *site) routeOperation(c class, x *recipe, method, pattern, query, opposite string) operation {
 	var request string
 	return operation{
-		name: strings.TrimSuffix(method+" "+pattern+"?"+query, "?"), class: c,
+		name: strings.TrimSuffix(method+" "+pattern+"?"+query, "?"), class: c, handlerOnly: x.handlerOnly,
 		prepare: func() {
 			if x.prepare != nil {
 				x.prepare(s)

@@ -14,6 +14,8 @@ import (
 	"path"
 	"sync"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/test/live"
 )
@@ -25,11 +27,11 @@ type linkProxy struct {
 	rounds sync.Mutex // held during a round, because the primary cancels a round when it gets the next request
 
 	mu       sync.Mutex
-	requests map[string][]byte // by call: the first request for a round, which asks for everything, and the last one of other calls
+	requests map[string][][]byte // by call
 }
 
 func newLinkProxy(s *site) *linkProxy {
-	p := &linkProxy{site: s, requests: make(map[string][]byte)}
+	p := &linkProxy{site: s, requests: make(map[string][][]byte)}
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.HTTP})
 	forward.Transport, forward.ErrorLog = s.client.Transport, slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -53,32 +55,44 @@ func newLinkProxy(s *site) *linkProxy {
 	return p
 }
 
+// record keeps the first request for a round, which asks for everything, all requests of a fail-back, and the last one of other calls.
 func (p *linkProxy) record(call string, request []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if call != standby.CallRound || p.requests[call] == nil {
-		p.requests[call] = request
+	if call == standby.CallFailback {
+		p.requests[call] = append(p.requests[call], request)
+	} else if call != standby.CallRound || p.requests[call] == nil {
+		p.requests[call] = [][]byte{request}
 	}
 }
 
-// measure repeats the peer's request for a call. The standby's own rounds wait meanwhile.
+// withoutRounds calls run while the peer's rounds wait.
+func (p *linkProxy) withoutRounds(run func()) {
+	p.rounds.Lock()
+	defer p.rounds.Unlock()
+	run()
+}
+
+// measure repeats the peer's requests for a call. The standby's own rounds wait meanwhile.
 func (p *linkProxy) measure(s *stage, call string) {
 	p.mu.Lock()
-	request := p.requests[call]
+	requests := p.requests[call]
 	p.mu.Unlock()
-	if request == nil {
+	if requests == nil {
 		s.Fatalf("the peer has not made the call %q", call)
 	}
 	p.rounds.Lock()
 	defer p.rounds.Unlock()
 	route := "POST " + standby.LinkPath + call
 	s.repeat(route, func() {
-		r := p.newRequest(route + " " + string(request))
-		r.SetBasicAuth("link", "secret")
-		r.Header.Set("Content-Type", standby.MediaType)
-		var start firstBytes
-		if status := p.roundTrip(r, &start); status != http.StatusOK {
-			s.Fatalf("%s: status %d: %s", route, status, start)
+		for _, request := range requests {
+			r := p.newRequest(route + " " + string(request))
+			r.SetBasicAuth("link", "secret")
+			r.Header.Set("Content-Type", standby.MediaType)
+			var start firstBytes
+			if status := p.roundTrip(r, &start); status != http.StatusOK {
+				s.Fatalf("%s: status %d: %s", route, status, start)
+			}
 		}
 	})
 }
@@ -92,12 +106,13 @@ func (s *site) awaitStandby(role, state string) {
 	})
 }
 
-// visitStandby gives the site a standby and switches over to it. It then makes the site the primary again by force.
+// visitStandby gives the site a standby and switches over to it. It then makes the site the primary again by force, and fails back.
 func visitStandby(s *stage) {
 	other := start(s.T, dataDirectory(s.T))
-	link := newLinkProxy(s.site)
+	link, linkBack := newLinkProxy(s.site), newLinkProxy(other)
 	s.do(`PUT /api/users/link {"password":"secret","tags":"standby"}`, nil)
-	follow := fmt.Sprintf(`PUT /api/standby {"urls":[%q],"own_urls":["http://%s"],"user":"link","password":"secret"}`, link.url, other.HTTP)
+	follow := fmt.Sprintf(`PUT /api/standby {"urls":[%q],"own_urls":[%q],"user":"link","password":"secret","max_lag_seconds":3600}`,
+		link.url, linkBack.url)
 	s.measure("PUT /api/standby", func() {
 		other.do(follow, nil)
 		other.awaitStandby("standby", "following")
@@ -111,16 +126,37 @@ func visitStandby(s *stage) {
 	for _, call := range []string{standby.CallPair, standby.CallExchange, standby.CallRound} {
 		link.measure(s, call)
 	}
-	// No switchover is in progress, because it could finish before the request that aborts it.
-	s.repeat("DELETE /api/standby/switchover", func() { other.do("DELETE /api/standby/switchover", nil) })
+	const suspension = " /api/standby/max-lag/suspension"
+	suspend, resume := func() { s.do("PUT"+suspension, nil) }, func() { s.do("DELETE"+suspension, nil) }
+	link.withoutRounds(func() {
+		s.alternate("PUT"+suspension, resume, suspend)
+		s.alternate("DELETE"+suspension, suspend, resume)
+		// No switchover is in progress, because it could finish before the request that aborts it.
+		s.repeat("DELETE /api/standby/switchover", func() { other.do("DELETE /api/standby/switchover", nil) })
+	})
 	s.measure("POST /api/standby/switchover", func() {
 		other.do(fmt.Sprintf(`POST /api/standby/switchover {"timeout_seconds":%v}`, live.Patience.Seconds()), nil)
 		s.awaitStandby("standby", "following")
 	})
-	s.measure("POST /api/standby/promote", func() {
-		s.do(`POST /api/standby/promote {"force":true}`, nil)
-		other.awaitStandby("fenced", "diverged")
+	const unreplicated = 100
+	linkBack.withoutRounds(func() {
+		c := other.dial("guest", "guest", "/")
+		other.publish(other.confirming(c), "", "backlog", amqp.Publishing{}, unreplicated)
+		s.must(c.Close())
+		s.measure("POST /api/standby/promote", func() {
+			s.do(`POST /api/standby/promote {"force":true}`, nil)
+			other.awaitStandby("fenced", "diverged")
+		})
 	})
 	other.do("GET /api/warren/backup?unreplicated=true", nil)
 	link.measure(s, standby.CallPositions)
+	other.do(`POST /api/standby/failback {"dry_run":true}`, nil) // its calls change nothing, so they can be repeated
+	link.measure(s, standby.CallFailback)
+	s.measure("POST /api/standby/failback", func() {
+		var report standby.Failback
+		if other.do("POST /api/standby/failback {}", &report); report.Messages != unreplicated {
+			s.Errorf("the fail-back has brought over %d messages, want %d", report.Messages, unreplicated)
+		}
+		other.awaitStandby("standby", "following")
+	})
 }
