@@ -50,7 +50,7 @@ func NewSetAt(cluster uint64, policies []*Policy) Set {
 
 // Replace returns a copy of s with now in place of old, and compiles only now. Either may be nil. s must have been built at this cluster level.
 func (s Set) Replace(cluster uint64, old, now *Policy) Set {
-	ranked := slices.DeleteFunc(slices.Clone(s.ranked), func(c compiled) bool { return c.policy == old })
+	ranked := slices.DeleteFunc(append(make([]compiled, 0, len(s.ranked)+1), s.ranked...), func(c compiled) bool { return c.policy == old })
 	if now == nil {
 		return Set{ranked}
 	}

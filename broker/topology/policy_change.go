@@ -21,6 +21,8 @@ const (
 	settingsWork = 8
 	// policiesPerWork is the number of policies that a name is matched against in one unit of Work. Most fail at their prefix.
 	policiesPerWork = 4
+	// copiedPerWork is the number of compiled policies that are copied in one unit of Work.
+	copiedPerWork = 32
 )
 
 func (t *Topology) preparePolicy(c Command) bool {
@@ -46,6 +48,10 @@ type replacement struct {
 }
 
 func (r replacement) changesNothing() bool { return samePolicy(r.old, r.now) }
+
+func (r replacement) concernsExchanges() bool {
+	return (r.old != nil && r.old.ApplyTo.Selects(policy.Exchange)) || (r.now != nil && r.now.ApplyTo.Selects(policy.Exchange))
+}
 
 // policyPlan is a replacement with its effects on the queues. Computing it only reads the definitions.
 type policyPlan struct {
@@ -74,7 +80,7 @@ func (t *Topology) planReplacement(r replacement) *policyPlan {
 	current := r.v.policies.rules(r.operator)
 	p.set, p.added = current.set.Replace(t.level, r.old, r.now), policy.Set{}.Replace(t.level, nil, r.now)
 	p.both = p.added.Replace(t.level, nil, r.old)
-	t.work += compileWork + uint64(len(current.byName)/policiesPerWork)
+	t.work += compileWork + uint64(len(current.byName)/copiedPerWork)
 	for q := range r.v.queuesWithPrefix(p.both.Prefix()) {
 		if m, ok := t.moveOf(p, q); ok {
 			p.moves = append(p.moves, m)
@@ -169,6 +175,9 @@ func (t *Topology) changePolicy(c Command) (Result, error) {
 	if p.changes == nil {
 		p.changes = changesOf(p)
 	}
+	if !r.concernsExchanges() {
+		return Result{Changes: p.changes}, nil
+	}
 	affected := func(x *Exchange) bool { return p.both.Match(policy.Exchange, x.Name) != nil }
 	return Result{Changes: t.rematchExchanges(v, affected, p.changes)}, nil
 }
@@ -180,9 +189,13 @@ func (t *Topology) storeMoves(effective *effectiveByQueue, moves []move) {
 	t.work += uint64(len(moves))
 }
 
-// changesOf lists the changes of the queues. The list has room for those of the exchanges, so that appending them does not copy it.
+// changesOf lists the changes of the queues. A long list has room for those of the exchanges, so that appending them does not copy it.
 func changesOf(p *policyPlan) []Change {
-	changes := append(make([]Change, 0, 1+len(p.moves)+len(p.v.exchanges)), Change{Kind: PoliciesChanged, VHost: p.v.name})
+	room := 1 + len(p.moves)
+	if len(p.moves) > maxInPlace && p.concernsExchanges() {
+		room += len(p.v.exchanges)
+	}
+	changes := append(make([]Change, 0, room), Change{Kind: PoliciesChanged, VHost: p.v.name})
 	for _, m := range p.moves {
 		if m.changed {
 			changes = append(changes, Change{Kind: QueueChanged, VHost: p.v.name, Queue: m.queue})

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/policy"
 	"time"
 )
 
@@ -148,5 +150,20 @@ func TestDeletingASmallShareOfTheQueuesCopiesNoIndex(t *testing.T) {
 		if defs.prepareDeletion(DeleteVHost{Name: vhost}); (defs.deletion.rest != nil) != copies {
 			t.Errorf("deleting %s copies the indexes: %t", vhost, !copies)
 		}
+	}
+}
+
+func TestAPolicyForQueuesExaminesNoExchange(t *testing.T) {
+	work := func(exchanges int) uint64 {
+		top := New()
+		for i := range exchanges {
+			must(t, top, DeclareExchange{Exchange: Exchange{VHost: "/", Name: fmt.Sprint(i), Type: Direct}})
+		}
+		before := top.Work()
+		must(t, top, SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", ApplyTo: policy.Queues, Definition: map[string]any{"max-length": int64(1)}}})
+		return top.Work() - before
+	}
+	if few, many := work(1), work(100); few != many {
+		t.Errorf("more exchanges raise the work from %d to %d", few, many)
 	}
 }
