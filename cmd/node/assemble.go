@@ -85,10 +85,10 @@ type builder struct {
 	peerLinks *health.Links
 	gate      *gate.Gate
 
-	objectStore *objectstore.Monitor // nil if the node has no object store
-	claim       *bucketclaim.Keeper  // nil without an object store
-	location    bucketclaim.Location // of the data directory
-	tokens      *oauth2.Backend      // nil without OAuth 2
+	objectStore *objectstore.Monitor   // nil if the node has no object store
+	claim       *bucketclaim.Ownership // nil without an object store
+	location    bucketclaim.Location   // of the data directory
+	tokens      *oauth2.Backend        // nil without OAuth 2
 
 	edge        *edge.Edge
 	mqttFlows   *mqttflows.Store

@@ -178,12 +178,12 @@ func TestANewClusterRestoresAStreamFromTheBucketAlone(t *testing.T) {
 func TestTheScrubFindsAFlippedBitAcrossRestarts(t *testing.T) {
 	withTieredStream(t, func(c tieredCluster) {
 		segments := c.mustOffload()
-		damaged := segments[len(segments)-1]
-		intact, flipped := c.objects.Content(damaged.key()), c.objects.Content(damaged.key())
+		corrupt := segments[len(segments)-1]
+		intact, flipped := c.objects.Content(corrupt.key()), c.objects.Content(corrupt.key())
 		flipped[120] ^= 1 // in the first message, which a salvage cannot rebuild
-		c.objects.SetContent(damaged.key(), flipped)
+		c.objects.SetContent(corrupt.key(), flipped)
 		found := func() bool {
-			return strings.Contains(c.Machines[2].request(http.MethodGet, "/api/warren/stuck", "").Body.String(), damaged.file())
+			return strings.Contains(c.Machines[2].request(http.MethodGet, "/api/warren/stuck", "").Body.String(), corrupt.file())
 		}
 		restarts := 0
 		for ; !found() && restarts < 2*len(segments); restarts++ {
@@ -191,10 +191,10 @@ func TestTheScrubFindsAFlippedBitAcrossRestarts(t *testing.T) {
 			time.Sleep(15 * time.Second)
 		}
 		if !found() || restarts < 2 {
-			c.t.Fatalf("after %d restarts, the damage is found: %t", restarts, found())
+			c.t.Fatalf("after %d restarts, the corruption is found: %t", restarts, found())
 		}
 		c.awaitReport(c.Machines[1], "/api/warren/stuck", "found 1 object missing, corrupt or unreadable")
-		c.objects.SetContent(damaged.key(), intact)
+		c.objects.SetContent(corrupt.key(), intact)
 		c.awaitHealthy()
 		c.expectReplay(c.Machines[1], joined(1, tieredMessages))
 	}, func(cfg *node.Config) {

@@ -17,9 +17,9 @@ import (
 // manifestPause is the least time between two passes, so that a burst of uploads or deletions causes one request per stream.
 const manifestPause = 2 * time.Second
 
-// manifestKeeper keeps a manifest in the store for each stream that has remote messages. It writes one when its facts change, and deletes
+// manifestWriter keeps a manifest in the store for each stream that has remote messages. It writes one when its facts change, and deletes
 // it after the stream's last object.
-type manifestKeeper struct {
+type manifestWriter struct {
 	archive *Archive
 	wake    chan struct{}
 
@@ -32,74 +32,74 @@ type manifestKeeper struct {
 	comparedAt time.Time // when all manifests were last marked dirty; owned by run
 }
 
-func newManifestKeeper(a *Archive) *manifestKeeper {
-	return &manifestKeeper{
+func newManifestWriter(a *Archive) *manifestWriter {
+	return &manifestWriter{
 		archive: a, wake: make(chan struct{}, 1), streams: make(map[queue.ID]remoteFacts), dirty: make(map[queue.ID]bool), comparedAt: time.Now(),
 	}
 }
 
 // set records a stream's current facts. Like review and audit, it does not block.
-func (k *manifestKeeper) set(id queue.ID, facts remoteFacts) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	switch old, known := k.streams[id]; {
+func (w *manifestWriter) set(id queue.ID, facts remoteFacts) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch old, known := w.streams[id]; {
 	case facts.exist() && facts != old:
-		k.streams[id] = facts
+		w.streams[id] = facts
 	case !facts.exist() && known:
-		delete(k.streams, id)
+		delete(w.streams, id)
 	default:
 		return
 	}
-	k.markLocked(id)
+	w.markLocked(id)
 }
 
 // review is called for a stream that may have a manifest without needing it.
-func (k *manifestKeeper) review(id queue.ID) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if _, needed := k.streams[id]; !needed {
-		k.markLocked(id)
+func (w *manifestWriter) review(id queue.ID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, needed := w.streams[id]; !needed {
+		w.markLocked(id)
 	}
 }
 
-func (k *manifestKeeper) markLocked(id queue.ID) {
-	if k.enabled() {
-		k.dirty[id] = true
-		wait.Signal(k.wake)
+func (w *manifestWriter) markLocked(id queue.ID) {
+	if w.enabled() {
+		w.dirty[id] = true
+		wait.Signal(w.wake)
 	}
 }
 
-// audit requests a search for manifests that an earlier leader has left behind, or that were damaged in the store.
-func (k *manifestKeeper) audit() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.auditDue = true
-	wait.Signal(k.wake)
+// audit requests a search for manifests that an earlier leader has left behind, or that are corrupt in the store.
+func (w *manifestWriter) audit() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.auditDue = true
+	wait.Signal(w.wake)
 }
 
-func (k *manifestKeeper) enabled() bool {
-	return k.archive.node.objects() != nil && k.archive.node.cfg.Storage.Arguments != nil
+func (w *manifestWriter) enabled() bool {
+	return w.archive.node.objects() != nil && w.archive.node.cfg.Storage.Arguments != nil
 }
 
-func (k *manifestKeeper) addStatus(s *TieringStatus) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	s.noteError(k.err)
+func (w *manifestWriter) addStatus(s *TieringStatus) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s.noteError(w.err)
 }
 
-func (k *manifestKeeper) run(ctx context.Context) {
-	if !k.enabled() {
+func (w *manifestWriter) run(ctx context.Context) {
+	if !w.enabled() {
 		return
 	}
-	retryUntilDone(ctx, k.wake, func() bool {
-		worked, err := k.pass(ctx)
-		k.mu.Lock()
-		if err != nil && k.err == nil && ctx.Err() == nil {
-			k.archive.Logger.Warn("cannot update the manifests of tiered streams; retrying", "error", err)
+	retryUntilDone(ctx, w.wake, func() bool {
+		worked, err := w.pass(ctx)
+		w.mu.Lock()
+		if err != nil && w.err == nil && ctx.Err() == nil {
+			w.archive.Logger.Warn("cannot update the manifests of tiered streams; retrying", "error", err)
 		}
-		k.err = err
-		done := err == nil && len(k.dirty) == 0
-		k.mu.Unlock()
+		w.err = err
+		done := err == nil && len(w.dirty) == 0
+		w.mu.Unlock()
 		if worked {
 			wait.Sleep(ctx, manifestPause)
 		}
@@ -108,22 +108,22 @@ func (k *manifestKeeper) run(ctx context.Context) {
 }
 
 // pass reports whether it has had any stream to work on.
-func (k *manifestKeeper) pass(ctx context.Context) (worked bool, failed error) {
-	failed = k.auditIfDue(ctx)
-	k.mu.Lock()
-	dirty := maps.Clone(k.dirty)
-	k.mu.Unlock()
+func (w *manifestWriter) pass(ctx context.Context) (worked bool, failed error) {
+	failed = w.auditIfDue(ctx)
+	w.mu.Lock()
+	dirty := maps.Clone(w.dirty)
+	w.mu.Unlock()
 	failures := 0
 	for id := range dirty { // in random order, so that one manifest cannot hold up the others
-		k.mu.Lock()
-		facts := k.streams[id]
-		delete(k.dirty, id)
-		k.mu.Unlock()
-		done, err := k.update(ctx, id, facts)
+		w.mu.Lock()
+		facts := w.streams[id]
+		delete(w.dirty, id)
+		w.mu.Unlock()
+		done, err := w.update(ctx, id, facts)
 		if !done {
-			k.mu.Lock()
-			k.dirty[id] = true
-			k.mu.Unlock()
+			w.mu.Lock()
+			w.dirty[id] = true
+			w.mu.Unlock()
 		}
 		if err != nil {
 			failed, failures = err, failures+1
@@ -135,28 +135,28 @@ func (k *manifestKeeper) pass(ctx context.Context) (worked bool, failed error) {
 	return len(dirty) > 0, failed
 }
 
-func (k *manifestKeeper) auditIfDue(ctx context.Context) (err error) {
-	k.mu.Lock()
-	due := k.auditDue
-	k.auditDue = false
-	if due && time.Since(k.comparedAt) >= auditEvery/2 {
-		k.comparedAt = time.Now()
-		for id := range k.streams {
-			k.dirty[id] = true
+func (w *manifestWriter) auditIfDue(ctx context.Context) (err error) {
+	w.mu.Lock()
+	due := w.auditDue
+	w.auditDue = false
+	if due && time.Since(w.comparedAt) >= auditEvery/2 {
+		w.comparedAt = time.Now()
+		for id := range w.streams {
+			w.dirty[id] = true
 		}
 	}
-	k.mu.Unlock()
+	w.mu.Unlock()
 	if due {
-		err = k.reviewStored(ctx)
+		err = w.reviewStored(ctx)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.auditDue = k.auditDue || err != nil
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.auditDue = w.auditDue || err != nil
 	return err
 }
 
-func (k *manifestKeeper) reviewStored(ctx context.Context) error {
-	a := k.archive
+func (w *manifestWriter) reviewStored(ctx context.Context) error {
+	a := w.archive
 	cluster, err := a.node.uploader()
 	if err != nil {
 		return err
@@ -166,24 +166,24 @@ func (k *manifestKeeper) reviewStored(ctx context.Context) error {
 			return err
 		}
 		if l, ok := manifest.ParseKey(o.Key); ok {
-			k.review(queue.ID(l.Stream))
+			w.review(queue.ID(l.Stream))
 		}
 	}
 	return nil
 }
 
 // update returns false if it must be repeated.
-func (k *manifestKeeper) update(ctx context.Context, id queue.ID, facts remoteFacts) (done bool, err error) {
-	a := k.archive
+func (w *manifestWriter) update(ctx context.Context, id queue.ID, facts remoteFacts) (done bool, err error) {
+	a := w.archive
 	cluster, err := a.node.uploader()
 	if err != nil {
 		return false, err
 	}
 	l := manifest.Location{Cluster: cluster, Group: a.ID, Stream: uint64(id)}
 	if !facts.exist() {
-		err = k.deleteIfUnused(ctx, l)
+		err = w.deleteIfUnused(ctx, l)
 	} else if arguments, declared := a.node.cfg.Storage.Arguments(id); declared {
-		err = k.write(ctx, l, facts.manifest(arguments))
+		err = w.write(ctx, l, facts.manifest(arguments))
 	} else { // this node's definitions are behind, or the stream is being deleted
 		return false, nil
 	}
@@ -191,8 +191,8 @@ func (k *manifestKeeper) update(ctx context.Context, id queue.ID, facts remoteFa
 }
 
 // write leaves an equal manifest alone, so that an election or an audit adds no version to a versioned bucket.
-func (k *manifestKeeper) write(ctx context.Context, l manifest.Location, m *manifest.Manifest) error {
-	n := k.archive.node
+func (w *manifestWriter) write(ctx context.Context, l manifest.Location, m *manifest.Manifest) error {
+	n := w.archive.node
 	content, err := m.Encode()
 	if err != nil {
 		return err
@@ -208,8 +208,8 @@ func (k *manifestKeeper) write(ctx context.Context, l manifest.Location, m *mani
 }
 
 // deleteIfUnused keeps the manifest of any object, because even an orphan may have to be restored.
-func (k *manifestKeeper) deleteIfUnused(ctx context.Context, l manifest.Location) error {
-	a, offloaded := k.archive, 0
+func (w *manifestWriter) deleteIfUnused(ctx context.Context, l manifest.Location) error {
+	a, offloaded := w.archive, 0
 	a.group.Locked(func(s *queue.State) {
 		if q := s.Queue(queue.ID(l.Stream)); q != nil {
 			offloaded, _ = q.Offloaded()

@@ -28,7 +28,7 @@ type objectAuditor struct {
 	archive   *Archive
 	deleter   *objectDeleter
 	recaller  *recaller
-	manifests *manifestKeeper
+	manifests *manifestWriter
 	inUse     chan struct{} // signaled while the group has objects
 	soon      chan struct{} // requests an early listing
 

@@ -26,7 +26,7 @@ const (
 // leader's auditor finds the rest.
 type objectDeleter struct {
 	archive   *Archive
-	manifests *manifestKeeper
+	manifests *manifestWriter
 	wake      chan struct{}
 
 	mu      sync.Mutex
@@ -40,7 +40,7 @@ type removal struct {
 	at      time.Time
 }
 
-func newObjectDeleter(a *Archive, manifests *manifestKeeper) *objectDeleter {
+func newObjectDeleter(a *Archive, manifests *manifestWriter) *objectDeleter {
 	return &objectDeleter{archive: a, manifests: manifests, wake: make(chan struct{}, 1), pending: make(map[streamfile.ID]removal)}
 }
 

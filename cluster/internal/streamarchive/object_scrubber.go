@@ -44,7 +44,7 @@ func decodeProgress(content []byte, now time.Time) (p scrubProgress) {
 	return p
 }
 
-// objectScrubber reads a group's objects in the order of their segment numbers, and reports the damaged ones to the recaller.
+// objectScrubber reads a group's objects in the order of their segment numbers, and reports the missing or corrupt ones to the recaller.
 type objectScrubber struct {
 	archive  *Archive
 	recaller *recaller

@@ -26,7 +26,7 @@ type offloader struct {
 	archive   *Archive
 	deleter   *objectDeleter
 	auditor   *objectAuditor
-	manifests *manifestKeeper
+	manifests *manifestWriter
 	scrubber  *objectScrubber
 	wake      chan struct{}
 	status    atomic.Pointer[TieringStatus]

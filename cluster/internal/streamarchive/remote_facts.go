@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
 )
 
-// maxArgumentBytes limits the names and texts of the arguments in a manifest. Even if JSON escapes each byte, the manifest stays readable.
+// maxArgumentBytes limits the names and strings of the arguments in a manifest. Even if JSON escapes each byte, the manifest stays readable.
 const maxArgumentBytes = manifest.MaxBytes / 16
 
 // remoteFacts are the parts of a stream's manifest that come from the group's state. They are comparable, so a change is cheap to detect.
@@ -70,7 +70,7 @@ func limitValue(l queue.Limit) *int64 {
 	return &l.N
 }
 
-// plainArguments returns the arguments that are texts, integers or booleans, as all arguments of streams are. The shortest come first, so
+// plainArguments returns the arguments that are strings, integers or booleans, as all arguments of streams are. The shortest come first, so
 // that a client's own large arguments cannot displace those.
 func plainArguments(arguments map[string]any) map[string]any {
 	size := func(name string) int {

@@ -63,13 +63,13 @@ type tiering struct {
 	deleter   *objectDeleter
 	auditor   *objectAuditor
 	recaller  *recaller
-	manifests *manifestKeeper
+	manifests *manifestWriter
 	scrubber  *objectScrubber
 }
 
 // leadTiering runs until ctx ends.
 func (a *Archive) leadTiering(ctx context.Context) {
-	t := &tiering{recaller: newRecaller(a), manifests: newManifestKeeper(a)}
+	t := &tiering{recaller: newRecaller(a), manifests: newManifestWriter(a)}
 	t.deleter, t.scrubber = newObjectDeleter(a, t.manifests), newObjectScrubber(a, t.recaller)
 	t.auditor = newObjectAuditor(a, t)
 	t.offloader = newOffloader(a, t)

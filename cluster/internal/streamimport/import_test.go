@@ -170,12 +170,12 @@ func TestABackupNeverDiffersFromItsScan(t *testing.T) {
 	intact := r.scan()
 	r.flip(key, 45<<10)
 	if got, err := r.offsets(intact); !errors.Is(err, streamfile.ErrCorrupt) || len(got) > 4 {
-		t.Errorf("after the damage, the backup has the offsets %v, and the error is %v", got, err)
+		t.Errorf("after the corruption, the backup has the offsets %v, and the error is %v", got, err)
 	}
-	damaged := r.scan()
+	corrupt := r.scan()
 	r.flip(key, 45<<10)
-	r.expect(damaged, "[corrupt 4-5]", [2]uint64{0, 9})
-	if id(intact) == id(damaged) || id(intact) != id(r.scan()) {
+	r.expect(corrupt, "[corrupt 4-5]", [2]uint64{0, 9})
+	if id(intact) == id(corrupt) || id(intact) != id(r.scan()) {
 		t.Error("the ID does not follow the messages")
 	}
 }

@@ -33,7 +33,7 @@ const (
 type Manifest struct {
 	VHost     string         `json:"vhost"`
 	Name      string         `json:"name"`
-	Arguments map[string]any `json:"arguments,omitempty"` // as declared; only texts, numbers and booleans
+	Arguments map[string]any `json:"arguments,omitempty"` // as declared; only strings, numbers and booleans
 	Settings  Settings       `json:"settings"`
 
 	// First and Last are the sequence numbers of the stream's first message and of its last remote one. An offset is one less.
@@ -112,7 +112,7 @@ func (m *Manifest) check() error {
 		switch value.(type) {
 		case string, bool, json.Number:
 		default:
-			return fmt.Errorf("the argument %.64q is not a text, a number or a boolean", name)
+			return fmt.Errorf("the argument %.64q is not a string, a number or a boolean", name)
 		}
 	}
 	return nil

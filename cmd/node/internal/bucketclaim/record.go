@@ -37,10 +37,10 @@ func (r *record) newest() string {
 }
 
 // load reads the record. It creates one at once, so that a copy of the data directory is recognized even if the store has never worked.
-// The Keeper is loaded even if it cannot save that record, because a full disk must not keep retention from freeing the store.
-func (k *Keeper) load() error {
-	cfg := &k.cfg
-	content, err := k.readFile()
+// The Ownership is loaded even if it cannot save that record, because a full disk must not keep retention from freeing the store.
+func (o *Ownership) load() error {
+	cfg := &o.cfg
+	content, err := o.readFile()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read %s: %w", cfg.Path, err)
 	}
@@ -54,46 +54,46 @@ func (k *Keeper) load() error {
 			r, first = saved, false
 		}
 	}
-	k.mu.Lock()
-	k.record, k.watching = r, len(r.Tokens) > 0 && (r.Location.Mount != cfg.Location.Mount || cfg.Location.Mount == "")
+	o.mu.Lock()
+	o.record, o.watching = r, len(r.Tokens) > 0 && (r.Location.Mount != cfg.Location.Mount || cfg.Location.Mount == "")
 	if r.Location.Directory != cfg.Location.Directory {
-		k.latest = copied
-	} else if k.watching {
-		k.latest = watched
+		o.latest = copied
+	} else if o.watching {
+		o.latest = watched
 	}
-	k.mu.Unlock()
-	close(k.loaded)
+	o.mu.Unlock()
+	close(o.loaded)
 	if first {
-		return k.save(r)
+		return o.save(r)
 	}
 	return nil
 }
 
 // renew writes the node's claim. It adds a token only if the store has the newest one, so that failed writes never displace that one.
-func (k *Keeper) renew(ctx context.Context) error {
-	k.mu.Lock()
-	r, stored := k.record, k.stored
-	k.mu.Unlock()
-	if newest := r.newest(); newest == stored || newest == "" || r.Location != k.cfg.Location {
-		r.Location, r.Tokens = k.cfg.Location, slices.Concat(r.Tokens[max(len(r.Tokens)-keptTokens+1, 0):], []string{rand.Text()})
-		if err := k.save(r); err != nil {
+func (o *Ownership) renew(ctx context.Context) error {
+	o.mu.Lock()
+	r, stored := o.record, o.stored
+	o.mu.Unlock()
+	if newest := r.newest(); newest == stored || newest == "" || r.Location != o.cfg.Location {
+		r.Location, r.Tokens = o.cfg.Location, slices.Concat(r.Tokens[max(len(r.Tokens)-keptTokens+1, 0):], []string{rand.Text()})
+		if err := o.save(r); err != nil {
 			return err
 		}
 	}
-	k.mu.Lock()
-	k.record, k.watching = r, false
-	k.mu.Unlock()
-	if err := objectstore.Write(ctx, k.cfg.Store, k.prefix()+k.cfg.Self, []byte(r.newest())); err != nil {
+	o.mu.Lock()
+	o.record, o.watching = r, false
+	o.mu.Unlock()
+	if err := objectstore.Write(ctx, o.cfg.Store, o.prefix()+o.cfg.Self, []byte(r.newest())); err != nil {
 		return err
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.latest, k.doubt = held, ""
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.latest, o.doubt = held, ""
 	return nil
 }
 
-func (k *Keeper) readFile() ([]byte, error) {
-	f, err := k.cfg.Disk.Open(k.cfg.Path)
+func (o *Ownership) readFile() ([]byte, error) {
+	f, err := o.cfg.Disk.Open(o.cfg.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -101,15 +101,15 @@ func (k *Keeper) readFile() ([]byte, error) {
 	return content, errors.Join(err, f.Close())
 }
 
-func (k *Keeper) save(r record) error {
-	if err := k.replaceFile(r); err != nil {
-		return fmt.Errorf("write %s: %w", k.cfg.Path, err)
+func (o *Ownership) save(r record) error {
+	if err := o.replaceFile(r); err != nil {
+		return fmt.Errorf("write %s: %w", o.cfg.Path, err)
 	}
 	return nil
 }
 
-func (k *Keeper) replaceFile(r record) error {
-	disk, temporary := k.cfg.Disk, k.cfg.Path+".new"
+func (o *Ownership) replaceFile(r record) error {
+	disk, temporary := o.cfg.Disk, o.cfg.Path+".new"
 	content, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -124,8 +124,8 @@ func (k *Keeper) replaceFile(r record) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if err := disk.Rename(temporary, k.cfg.Path); err != nil {
+	if err := disk.Rename(temporary, o.cfg.Path); err != nil {
 		return err
 	}
-	return disk.SyncDir(path.Dir(k.cfg.Path))
+	return disk.SyncDir(path.Dir(o.cfg.Path))
 }

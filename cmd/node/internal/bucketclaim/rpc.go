@@ -17,23 +17,23 @@ const (
 	freshTimeout    = 5 * time.Second
 )
 
-// Register adds the Keeper's service to a node's gRPC server.
-func (k *Keeper) Register(s grpc.ServiceRegistrar) {
-	nodepb.RegisterBucketClaimsServer(s, server{keeper: k})
+// Register adds the Ownership's service to a node's gRPC server.
+func (o *Ownership) Register(s grpc.ServiceRegistrar) {
+	nodepb.RegisterBucketClaimsServer(s, server{ownership: o})
 }
 
 type server struct {
 	nodepb.UnimplementedBucketClaimsServer
-	keeper *Keeper
+	ownership *Ownership
 }
 
 func (s server) Standing(ctx context.Context, request *nodepb.ClaimStandingRequest) (*nodepb.ClaimStandingReply, error) {
-	standing, err := s.keeper.standing(ctx, request.Fresh)
+	standing, err := s.ownership.standing(ctx, request.Fresh)
 	return &nodepb.ClaimStandingReply{Standing: standing}, err
 }
 
 func (s server) Take(ctx context.Context, _ *nodepb.ClaimTakeRequest) (*nodepb.ClaimTakeReply, error) {
-	return new(nodepb.ClaimTakeReply), s.keeper.takeOwn(ctx)
+	return new(nodepb.ClaimTakeReply), s.ownership.takeOwn(ctx)
 }
 
 // Cluster implements Peers with gRPC. A node of an older release, or without an object store, lacks the service.

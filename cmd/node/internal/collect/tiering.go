@@ -13,8 +13,8 @@ import (
 // Tiering collects the statistics of the object store and of tiered streams. A node without a store reports them too, because it can
 // lead a tiered stream.
 type Tiering struct {
-	Store *objectstore.Monitor // nil if the node has none
-	Claim *bucketclaim.Keeper  // nil without a store
+	Store *objectstore.Monitor   // nil if the node has none
+	Claim *bucketclaim.Ownership // nil without a store
 	Host  *group.Host
 }
 

@@ -45,8 +45,8 @@ type Config struct {
 	ClaimedBy              func() string              // see model.Report
 	Paused                 func() string              // see model.Report
 	Pair                   func() model.Pair
-	ObjectStore            *objectstore.Monitor // nil if the node has none
-	Claim                  *bucketclaim.Keeper  // nil without an object store
+	ObjectStore            *objectstore.Monitor   // nil if the node has none
+	Claim                  *bucketclaim.Ownership // nil without an object store
 	Certificates           Certificates
 	Links                  *Links
 	Throttling             func() *model.Throttling

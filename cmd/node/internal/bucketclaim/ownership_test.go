@@ -19,10 +19,10 @@ import (
 )
 
 type machine struct {
-	disk     *memfs.FS
-	location Location
-	keeper   *Keeper // nil while it is stopped
-	stop     func()
+	disk      *memfs.FS
+	location  Location
+	ownership *Ownership // nil while it is stopped
+	stop      func()
 }
 
 // site is a cluster. It implements Peers for its nodes through peersOf.
@@ -71,11 +71,11 @@ func (s *site) names() []string {
 	return slices.Sorted(maps.Keys(s.nodes))
 }
 
-func (s *site) keeper(name string) *Keeper {
+func (s *site) ownership(name string) *Ownership {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m := s.nodes[name]; m != nil {
-		return m.keeper
+		return m.ownership
 	}
 	return nil
 }
@@ -83,16 +83,16 @@ func (s *site) keeper(name string) *Keeper {
 func (s *site) start(names ...string) {
 	for _, name := range names {
 		m := s.nodes[name]
-		k := New(Config{
+		o := New(Config{
 			Store: s.store, Self: name, ClusterID: func() string { return "cluster" }, Peers: peersOf{s, name},
 			Disk: m.disk, Path: "/data/objects.json", Location: m.location, Logger: slog.New(slog.DiscardHandler),
 		})
 		ctx, cancel := context.WithCancel(s.Context())
 		ended := make(chan error, 1)
 		s.mu.Lock()
-		m.keeper, m.stop = k, func() { cancel(); s.must(<-ended) }
+		m.ownership, m.stop = o, func() { cancel(); s.must(<-ended) }
 		s.mu.Unlock()
-		go func() { ended <- k.Run(ctx) }()
+		go func() { ended <- o.Run(ctx) }()
 		synctest.Wait()
 	}
 }
@@ -101,7 +101,7 @@ func (s *site) stop(names ...string) {
 	for _, name := range names {
 		s.nodes[name].stop()
 		s.mu.Lock()
-		s.nodes[name].keeper = nil
+		s.nodes[name].ownership = nil
 		s.mu.Unlock()
 	}
 }
@@ -121,8 +121,8 @@ func (s *site) clone(at Location) *site {
 func (s *site) expectOwner(want bool) {
 	s.Helper()
 	for _, name := range s.names() {
-		if k := s.keeper(name); k != nil {
-			if err := k.Check(s.Context()); (err == nil) != want {
+		if o := s.ownership(name); o != nil {
+			if err := o.Check(s.Context()); (err == nil) != want {
 				s.Fatalf("%s: the check returned %v, want ownership: %t", name, err, want)
 			}
 		}
@@ -136,7 +136,7 @@ func (s *site) expectDoubt() {
 		s.expectOwner(false)
 		time.Sleep(5 * time.Second)
 	}
-	if name := s.names()[0]; s.keeper(name).Doubt() == "" {
+	if name := s.names()[0]; s.ownership(name).Doubt() == "" {
 		s.Fatalf("%s reports no doubt", name)
 	}
 }
@@ -149,17 +149,17 @@ type peersOf struct {
 func (p peersOf) Members() []string { return p.names() }
 
 func (p peersOf) Running() []string {
-	return slices.DeleteFunc(p.names(), func(name string) bool { return name == p.self || p.keeper(name) == nil })
+	return slices.DeleteFunc(p.names(), func(name string) bool { return name == p.self || p.ownership(name) == nil })
 }
 
 func (p peersOf) Standing(ctx context.Context, node string, fresh bool) (standing, error) {
-	if k := p.keeper(node); k != nil {
-		return k.standing(ctx, fresh)
+	if o := p.ownership(node); o != nil {
+		return o.standing(ctx, fresh)
 	}
 	return none, errors.New("down")
 }
 
-func (p peersOf) Take(ctx context.Context, node string) error { return p.keeper(node).takeOwn(ctx) }
+func (p peersOf) Take(ctx context.Context, node string) error { return p.ownership(node).takeOwn(ctx) }
 
 func TestACopyNeverOwnsTheObjects(t *testing.T) {
 	for name, history := range map[string]func(s *site) (clone *site){
@@ -210,7 +210,7 @@ func TestACopyNeverOwnsTheObjects(t *testing.T) {
 					c.stop(c.names()...)
 					c.start(c.names()...)
 					c.expectDoubt()
-					s.start(slices.DeleteFunc(s.names(), func(name string) bool { return s.keeper(name) != nil })...)
+					s.start(slices.DeleteFunc(s.names(), func(name string) bool { return s.ownership(name) != nil })...)
 					s.expectOwner(true)
 				})
 			}
@@ -281,10 +281,10 @@ func TestTakeMovesTheOwnershipForGood(t *testing.T) {
 			c := s.clone(fileCopy)
 			s.add("later")
 			c.start(c.names()...)
-			c.must(c.keeper("n0").Take(c.Context()))
+			c.must(c.ownership("n0").Take(c.Context()))
 			s.expectDoubt()
 			c.expectOwner(true)
-			if doubt := c.keeper("n0").Doubt(); doubt != "" {
+			if doubt := c.ownership("n0").Doubt(); doubt != "" {
 				s.Errorf("the owner still reports that %s", doubt)
 			}
 		})

@@ -10,7 +10,7 @@
 // claim at all. Each node of an owning cluster then writes its claim, so new and moved nodes need no operator. The protocol uses no
 // conditional writes. If two copies write a claim at the same time, one of them finds the other's token at its next check.
 //
-// Keeper.writing is taken before Keeper.mu.
+// Ownership.writing is taken before Ownership.mu.
 package bucketclaim
 
 import (
@@ -63,13 +63,13 @@ func (e *DoubtError) Error() string {
 type Peers interface {
 	Members() []string // all nodes, including this one
 	Running() []string // without this one
-	// Standing calls Keeper.standing on a node. A node that has no Keeper has no claim.
+	// Standing calls Ownership.standing on a node. A node that has no Ownership has no claim.
 	Standing(ctx context.Context, node string, fresh bool) (standing, error)
-	// Take calls Keeper.takeOwn on a node, if that has a Keeper.
+	// Take calls Ownership.takeOwn on a node, if that has an Ownership.
 	Take(ctx context.Context, node string) error
 }
 
-// Config configures a Keeper. All fields are required.
+// Config configures an Ownership. All fields are required.
 type Config struct {
 	Store     objectstore.Store
 	Self      string        // ServerID
@@ -81,8 +81,8 @@ type Config struct {
 	Logger    *slog.Logger
 }
 
-// Keeper keeps a node's claim.
-type Keeper struct {
+// Ownership keeps a node's claim.
+type Ownership struct {
 	cfg     Config
 	loaded  chan struct{} // closed when record is set
 	writing chan struct{} // full while the record or a claim is being written
@@ -97,16 +97,16 @@ type Keeper struct {
 	doubt        string // the reason of the latest DoubtError, until the cluster owns the objects
 }
 
-// New returns a Keeper. Call Run as well.
-func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, loaded: make(chan struct{}), writing: make(chan struct{}, 1)}
+// New returns an Ownership. Call Run as well.
+func New(cfg Config) *Ownership {
+	return &Ownership{cfg: cfg, loaded: make(chan struct{}), writing: make(chan struct{}, 1)}
 }
 
 // Run renews the node's claim while its cluster owns the objects, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (o *Ownership) Run(ctx context.Context) error {
 	logged, pauses := "", backoff.Exponential{First: time.Second, Limit: renewEvery}
 	for pause := time.Duration(0); wait.Sleep(ctx, pause) && ctx.Err() == nil; {
-		err := k.step(ctx)
+		err := o.step(ctx)
 		if pause = pauses.Next(); err == nil {
 			pause, logged = renewEvery, ""
 			pauses.Reset()
@@ -114,92 +114,92 @@ func (k *Keeper) Run(ctx context.Context) error {
 			pause = min(pause, 5*time.Second)
 		} else if ctx.Err() == nil && objectstore.CauseOf(err) == "" && err.Error() != logged { // the monitor logs the store's failures
 			logged = err.Error()
-			k.cfg.Logger.Warn("cannot renew the claim to the objects of tiered streams", "error", err)
+			o.cfg.Logger.Warn("cannot renew the claim to the objects of tiered streams", "error", err)
 		}
 	}
 	return nil
 }
 
-func (k *Keeper) step(ctx context.Context) error {
-	return k.write(ctx, func() error {
+func (o *Ownership) step(ctx context.Context) error {
+	return o.write(ctx, func() error {
 		var saveErr error
-		if !k.isLoaded() {
-			if saveErr = k.load(); !k.isLoaded() {
+		if !o.isLoaded() {
+			if saveErr = o.load(); !o.isLoaded() {
 				return saveErr
 			}
 		}
-		if err := k.Check(ctx); err != nil {
+		if err := o.Check(ctx); err != nil {
 			return cmp.Or(saveErr, err)
 		}
-		if err := k.renew(ctx); err != nil {
+		if err := o.renew(ctx); err != nil {
 			return err
 		}
-		if members := slices.Sorted(slices.Values(k.cfg.Peers.Members())); slices.Contains(members, k.cfg.Self) && !slices.Equal(members, k.pruned) {
+		if members := slices.Sorted(slices.Values(o.cfg.Peers.Members())); slices.Contains(members, o.cfg.Self) && !slices.Equal(members, o.pruned) {
 			// An old copy of removed nodes would otherwise hold their claims forever.
-			if err := k.deleteClaims(ctx, members); err != nil {
+			if err := o.deleteClaims(ctx, members); err != nil {
 				return err
 			}
-			k.pruned = members
+			o.pruned = members
 		}
 		return nil
 	})
 }
 
-func (k *Keeper) write(ctx context.Context, f func() error) error {
+func (o *Ownership) write(ctx context.Context, f func() error) error {
 	select {
-	case k.writing <- struct{}{}:
-		defer func() { <-k.writing }()
+	case o.writing <- struct{}{}:
+		defer func() { <-o.writing }()
 		return f()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-func (k *Keeper) isLoaded() bool {
+func (o *Ownership) isLoaded() bool {
 	select {
-	case <-k.loaded:
+	case <-o.loaded:
 		return true
 	default:
 		return false
 	}
 }
 
-// Doubt returns the reason why the cluster may not own its objects, or "". A nil Keeper has none.
-func (k *Keeper) Doubt() string {
-	if k == nil {
+// Doubt returns the reason why the cluster may not own its objects, or "". A nil Ownership has none.
+func (o *Ownership) Doubt() string {
+	if o == nil {
 		return ""
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.doubt
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.doubt
 }
 
 // Check returns nil if the cluster owns its objects now. It reads the node's claim, asks the other nodes, and writes nothing.
-func (k *Keeper) Check(ctx context.Context) error {
-	if !k.isLoaded() {
+func (o *Ownership) Check(ctx context.Context) error {
+	if !o.isLoaded() {
 		return ErrWaiting
 	}
-	own, err := k.standing(ctx, true)
+	own, err := o.standing(ctx, true)
 	if err != nil {
 		return err
 	}
 	claimed := true
 	if own == none { // before the poll, so that it covers every claim in the listing
-		nodes, err := k.listClaims(ctx)
+		nodes, err := o.listClaims(ctx)
 		if err != nil {
 			return err
 		}
-		claimed = slices.ContainsFunc(nodes, func(node string) bool { return node != k.cfg.Self }) // Run may just have written the first claim
+		claimed = slices.ContainsFunc(nodes, func(node string) bool { return node != o.cfg.Self }) // Run may just have written the first claim
 	}
 	// If this node's claim is gone, another cluster may just have taken all of them, which the other nodes have yet to notice.
-	count := k.poll(ctx, own != held)
+	count := o.poll(ctx, own != held)
 	count[own]++
 	err = verdict(count, claimed)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.doubt = ""
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.doubt = ""
 	if doubt, ok := errors.AsType[*DoubtError](err); ok {
-		k.doubt = doubt.Reason
+		o.doubt = doubt.Reason
 	}
 	return err
 }
@@ -221,15 +221,15 @@ func verdict(count map[standing]int, claimed bool) error {
 }
 
 // poll counts the other nodes that respond, by their standing.
-func (k *Keeper) poll(ctx context.Context, fresh bool) map[standing]int {
-	nodes := k.cfg.Peers.Running()
+func (o *Ownership) poll(ctx context.Context, fresh bool) map[standing]int {
+	nodes := o.cfg.Peers.Running()
 	standings := make([]standing, len(nodes))
 	var asking sync.WaitGroup
 	for i, node := range nodes {
 		asking.Go(func() {
 			var err error
-			if standings[i], err = k.cfg.Peers.Standing(ctx, node, fresh); err != nil {
-				k.cfg.Logger.Debug("node did not report on its claim to the objects", "node", node, "error", err)
+			if standings[i], err = o.cfg.Peers.Standing(ctx, node, fresh); err != nil {
+				o.cfg.Logger.Debug("node did not report on its claim to the objects", "node", node, "error", err)
 			}
 		})
 	}
@@ -242,81 +242,81 @@ func (k *Keeper) poll(ctx context.Context, fresh bool) map[standing]int {
 }
 
 // standing returns the node's standing. Unless it is fresh, it is that of the latest read.
-func (k *Keeper) standing(ctx context.Context, fresh bool) (standing, error) {
-	if !fresh || !k.isLoaded() {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		return k.latest, nil
+func (o *Ownership) standing(ctx context.Context, fresh bool) (standing, error) {
+	if !fresh || !o.isLoaded() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		return o.latest, nil
 	}
-	token, found, err := objectstore.Read(ctx, k.cfg.Store, k.prefix()+k.cfg.Self, maxTokenBytes)
-	k.mu.Lock() // after the read, so that the record has the token of a concurrent renewal
-	defer k.mu.Unlock()
+	token, found, err := objectstore.Read(ctx, o.cfg.Store, o.prefix()+o.cfg.Self, maxTokenBytes)
+	o.mu.Lock() // after the read, so that the record has the token of a concurrent renewal
+	defer o.mu.Unlock()
 	if err != nil { // the store may also have kept the original from renewing the claim
-		k.watchedSince = time.Time{}
+		o.watchedSince = time.Time{}
 		return none, err
 	}
-	if k.watchedSince.IsZero() {
-		k.watchedSince = time.Now()
+	if o.watchedSince.IsZero() {
+		o.watchedSince = time.Now()
 	}
-	k.stored = string(token)
+	o.stored = string(token)
 	switch {
-	case found && !slices.Contains(k.record.Tokens, k.stored):
-		k.latest = overtaken
-	case k.record.Location.Directory != k.cfg.Location.Directory:
-		k.latest = copied
+	case found && !slices.Contains(o.record.Tokens, o.stored):
+		o.latest = overtaken
+	case o.record.Location.Directory != o.cfg.Location.Directory:
+		o.latest = copied
 	case !found:
-		k.latest = none
-	case k.watching && time.Since(k.watchedSince) < watchTime:
-		k.latest = watched
+		o.latest = none
+	case o.watching && time.Since(o.watchedSince) < watchTime:
+		o.latest = watched
 	default:
-		k.latest = held
+		o.latest = held
 	}
-	return k.latest, nil
+	return o.latest, nil
 }
 
-func (k *Keeper) prefix() string { return k.cfg.ClusterID() + "/claims/" }
+func (o *Ownership) prefix() string { return o.cfg.ClusterID() + "/claims/" }
 
 // listClaims returns the nodes that have a claim in the store.
-func (k *Keeper) listClaims(ctx context.Context) (nodes []string, err error) {
-	prefix := k.prefix()
-	for o, err := range k.cfg.Store.List(ctx, prefix) {
+func (o *Ownership) listClaims(ctx context.Context) (nodes []string, err error) {
+	prefix := o.prefix()
+	for object, err := range o.cfg.Store.List(ctx, prefix) {
 		if err != nil {
 			return nil, err
 		}
-		nodes = append(nodes, o.Key[len(prefix):])
+		nodes = append(nodes, object.Key[len(prefix):])
 	}
 	return nodes, nil
 }
 
-func (k *Keeper) deleteClaims(ctx context.Context, except []string) error {
-	nodes, err := k.listClaims(ctx)
+func (o *Ownership) deleteClaims(ctx context.Context, except []string) error {
+	nodes, err := o.listClaims(ctx)
 	for _, node := range nodes {
 		if err == nil && !slices.Contains(except, node) {
-			err = k.cfg.Store.Delete(ctx, k.prefix()+node)
+			err = o.cfg.Store.Delete(ctx, o.prefix()+node)
 		}
 	}
 	return err
 }
 
 // Take makes this cluster the owner, on an operator's word. Any other cluster with the same ID loses its claims.
-func (k *Keeper) Take(ctx context.Context) error {
-	nodes := k.cfg.Peers.Running()
+func (o *Ownership) Take(ctx context.Context) error {
+	nodes := o.cfg.Peers.Running()
 	results := make([]error, len(nodes))
 	var taking sync.WaitGroup // all at once, so that a running owner has no time to take single claims back
 	for i, node := range nodes {
 		taking.Go(func() {
-			if err := k.cfg.Peers.Take(ctx, node); err != nil {
+			if err := o.cfg.Peers.Take(ctx, node); err != nil {
 				results[i] = fmt.Errorf("node %s: %w", node, err)
 			}
 		})
 	}
-	err := k.takeOwn(ctx)
+	err := o.takeOwn(ctx)
 	taking.Wait()
 	if err = cmp.Or(err, errors.Join(results...)); err == nil {
-		err = k.deleteClaims(ctx, append(nodes, k.cfg.Self))
+		err = o.deleteClaims(ctx, append(nodes, o.cfg.Self))
 	}
 	if err == nil {
-		err = k.Check(ctx)
+		err = o.Check(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("claim the objects: %w", err)
@@ -324,14 +324,14 @@ func (k *Keeper) Take(ctx context.Context) error {
 	return nil
 }
 
-func (k *Keeper) takeOwn(ctx context.Context) error {
-	if !k.isLoaded() {
+func (o *Ownership) takeOwn(ctx context.Context) error {
+	if !o.isLoaded() {
 		return ErrWaiting
 	}
-	return k.write(ctx, func() error {
-		k.mu.Lock()
-		k.stored = k.record.newest() // an unconfirmed token may be known to another copy
-		k.mu.Unlock()
-		return k.renew(ctx)
+	return o.write(ctx, func() error {
+		o.mu.Lock()
+		o.stored = o.record.newest() // an unconfirmed token may be known to another copy
+		o.mu.Unlock()
+		return o.renew(ctx)
 	})
 }
