@@ -26,7 +26,21 @@ const (
 
 	// opProbe keeps the probe's failures apart from those of real listings.
 	opProbe Op = "probe"
+	// A store can serve small objects, such as claims and manifests, while every transfer of a segment fails.
+	opSmallPut Op = "small put"
+	opSmallGet Op = "small get"
 )
+
+// small returns the name under which an operation on a small object is tracked.
+func (op Op) small() Op {
+	switch op {
+	case OpPut:
+		return opSmallPut
+	case OpGet:
+		return opSmallGet
+	}
+	return op
+}
 
 // Status is the state of a store, as one node sees it.
 type Status struct {
@@ -77,7 +91,7 @@ func (m *Monitor) Status() Status {
 	defer m.mu.Unlock()
 	status := Status{URL: m.store.URL(), Checked: !m.since.IsZero(), Since: m.since}
 	var oldest failure
-	for _, op := range []Op{OpPut, OpGet, OpStat, OpList, OpDelete, opProbe} {
+	for _, op := range []Op{OpPut, OpGet, OpStat, OpList, OpDelete, opSmallPut, opSmallGet, opProbe} {
 		if f, ok := m.failures[op]; ok && (oldest.Error == nil || f.first.Before(oldest.first)) {
 			oldest = f
 		}
@@ -144,7 +158,11 @@ func (m *Monitor) begin(ctx context.Context, op Op) request {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stats.Requests[op]++
-	return request{m: m, ctx: ctx, op: op, tracked: op, outages: m.outages}
+	r := request{m: m, ctx: ctx, op: op, tracked: op, outages: m.outages}
+	if ctx.Value(smallRequest{}) != nil {
+		r.tracked = op.small()
+	}
+	return r
 }
 
 // end records the result of a call.
@@ -210,7 +228,7 @@ func (m *Monitor) succeeded(op Op) {
 		m.outages++
 	}
 	maps.DeleteFunc(m.failures, func(other Op, f failure) bool {
-		return other == op || (outageEnded && f.Cause.isOutage()) || now.Sub(f.last) >= staleAfter
+		return other == op || other == op.small() || (outageEnded && f.Cause.isOutage()) || now.Sub(f.last) >= staleAfter
 	})
 	if len(m.failures) == 0 {
 		m.logger.Info("object store recovered", "url", m.store.URL(), "failed_for", now.Sub(m.since).Round(time.Second))

@@ -195,3 +195,31 @@ func TestCheckFindsEachFailingOperation(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallObjectsDoNotHideFailingTransfers(t *testing.T) {
+	for _, op := range []objectstore.Op{objectstore.OpPut, objectstore.OpGet} {
+		withMonitor(t, func(t *testing.T, m *monitored) {
+			m.store.SetFault(func(_ context.Context, requested objectstore.Op, key string) (objectstore.Cause, bool) {
+				if requested == op && key == "key" {
+					return objectstore.Failed, false
+				}
+				return "", false
+			})
+			began := time.Now()
+			for range 10 {
+				err := m.put()
+				if err == nil {
+					_, err = m.Get(t.Context(), "key", 0, 7)
+				}
+				writeErr := objectstore.Write(t.Context(), m, "claim", []byte("token"))
+				if _, _, readErr := objectstore.Read(t.Context(), m, "claim", 5); err == nil || writeErr != nil || readErr != nil {
+					t.Fatalf("the transfer returned %v, and the small requests %v and %v", err, writeErr, readErr)
+				}
+				if status := m.after(30*time.Second, objectstore.Failed); !status.Since.Equal(began) {
+					t.Fatalf("%s has failed since %v, want %v", op, status.Since, began)
+				}
+			}
+			m.logged(1, 0)
+		})
+	}
+}
