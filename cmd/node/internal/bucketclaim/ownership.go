@@ -6,7 +6,7 @@
 // files therefore never holds a claim, and a copy of the disk holds none once the original has renewed it. On another disk or after a
 // reboot, a node first watches its claim, because the original may be about to renew it.
 //
-// The cluster owns the objects if more of its running nodes hold their claims than have lost or still watch them, or if the store has no
+// The cluster owns the objects if more of its responding nodes hold their claims than have lost or still watch them, or if the store has no
 // claim at all. Each node of an owning cluster then writes its claim, so new and moved nodes need no operator. The protocol uses no
 // conditional writes. If two copies write a claim at the same time, one of them finds the other's token at its next check.
 //
@@ -18,8 +18,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,7 +36,7 @@ import (
 const (
 	// renewEvery is the time between two renewals of a claim.
 	renewEvery = 30 * time.Second
-	// watchTime is how long a claim must stay unchanged to show that no other process renews it.
+	// watchTime is how long a node looks for a renewal by another process. It misses a process that is stopped or cannot write to the store.
 	watchTime = 75 * time.Second
 	// maxTokenBytes limits what is read of a claim.
 	maxTokenBytes = 256
@@ -50,7 +53,7 @@ const (
 )
 
 // ErrWaiting means that the ownership will be known shortly.
-var ErrWaiting = errors.New("the node is still checking that no copy of its cluster uses the object store")
+var ErrWaiting = errors.New("the node is still checking that no other process renews its cluster's claims in the object store")
 
 // DoubtError means that the cluster may be a copy. Only Take ends that.
 type DoubtError struct{ Reason string }
@@ -73,7 +76,7 @@ type Peers interface {
 type Config struct {
 	Store     objectstore.Store
 	Self      string        // ServerID
-	ClusterID func() string // known once Run is called
+	ClusterID func() string // known once Run is called, and read only then
 	Peers     Peers
 	Disk      log.FS
 	Path      string // of the file with the node's tokens
@@ -81,25 +84,28 @@ type Config struct {
 	Logger    *slog.Logger
 }
 
-// Ownership keeps a node's claim.
+// Ownership renews a node's claim, and checks whether its cluster owns the objects.
 type Ownership struct {
 	cfg     Config
-	loaded  chan struct{} // closed when record is set
+	loaded  chan struct{} // closed when cluster and record are set
+	cluster string        // the ID at the start; a forced recovery changes it before the process exits
 	writing chan struct{} // full while the record or a claim is being written
 	pruned  []string      // the members at the latest removal of other claims; guarded by writing
+	former  formerWatch   // guarded by writing
 
 	mu           sync.Mutex
 	record       record
 	watching     bool      // whether the claim may belong to a process that still runs
 	watchedSince time.Time // the first of an unbroken series of reads
 	latest       standing
-	stored       string // the token that the latest read has found
-	doubt        string // the reason of the latest DoubtError, until the cluster owns the objects
+	stored       string              // the token that the latest read has found
+	reported     map[string]standing // the latest response of each other node
+	doubt        string              // the reason of the latest DoubtError, until the cluster owns the objects
 }
 
 // New returns an Ownership. Call Run as well.
 func New(cfg Config) *Ownership {
-	return &Ownership{cfg: cfg, loaded: make(chan struct{}), writing: make(chan struct{}, 1)}
+	return &Ownership{cfg: cfg, loaded: make(chan struct{}), writing: make(chan struct{}, 1), reported: make(map[string]standing)}
 }
 
 // Run renews the node's claim while its cluster owns the objects, until ctx ends.
@@ -124,9 +130,7 @@ func (o *Ownership) step(ctx context.Context) error {
 	return o.write(ctx, func() error {
 		var saveErr error
 		if !o.isLoaded() {
-			if saveErr = o.load(); !o.isLoaded() {
-				return saveErr
-			}
+			saveErr = o.load()
 		}
 		if err := o.Check(ctx); err != nil {
 			return cmp.Or(saveErr, err)
@@ -141,7 +145,7 @@ func (o *Ownership) step(ctx context.Context) error {
 			}
 			o.pruned = members
 		}
-		return nil
+		return o.revokeFormer(ctx)
 	})
 }
 
@@ -185,11 +189,9 @@ func (o *Ownership) Check(ctx context.Context) error {
 	}
 	claimed := true
 	if own == none { // before the poll, so that it covers every claim in the listing
-		nodes, err := o.listClaims(ctx)
-		if err != nil {
+		if claimed, err = o.othersHaveClaims(ctx); err != nil {
 			return err
 		}
-		claimed = slices.ContainsFunc(nodes, func(node string) bool { return node != o.cfg.Self }) // Run may just have written the first claim
 	}
 	// If this node's claim is gone, another cluster may just have taken all of them, which the other nodes have yet to notice.
 	count := o.poll(ctx, own != held)
@@ -220,22 +222,32 @@ func verdict(count map[standing]int, claimed bool) error {
 	return &DoubtError{"only other nodes with its cluster ID have claims in the object store"}
 }
 
-// poll counts the other nodes that respond, by their standing.
+// poll counts the other nodes by their standing. Silence never helps a copy: a node that does not respond keeps its latest standing, unless
+// it held its claim, which it may have lost since.
 func (o *Ownership) poll(ctx context.Context, fresh bool) map[standing]int {
-	nodes := o.cfg.Peers.Running()
-	standings := make([]standing, len(nodes))
+	running, members := o.cfg.Peers.Running(), o.cfg.Peers.Members()
+	standings, failures := make([]standing, len(running)), make([]error, len(running))
 	var asking sync.WaitGroup
-	for i, node := range nodes {
+	for i, node := range running {
 		asking.Go(func() {
-			var err error
-			if standings[i], err = o.cfg.Peers.Standing(ctx, node, fresh); err != nil {
-				o.cfg.Logger.Debug("node did not report on its claim to the objects", "node", node, "error", err)
+			if standings[i], failures[i] = o.cfg.Peers.Standing(ctx, node, fresh); failures[i] != nil {
+				o.cfg.Logger.Debug("node did not report on its claim to the objects", "node", node, "error", failures[i])
 			}
 		})
 	}
 	asking.Wait()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.reported, func(node string, s standing) bool {
+		return s == held || (!slices.Contains(members, node) && !slices.Contains(running, node))
+	})
+	for i, node := range running {
+		if failures[i] == nil {
+			o.reported[node] = standings[i]
+		}
+	}
 	count := make(map[standing]int)
-	for _, s := range standings {
+	for _, s := range o.reported {
 		count[s]++
 	}
 	return count
@@ -248,7 +260,7 @@ func (o *Ownership) standing(ctx context.Context, fresh bool) (standing, error) 
 		defer o.mu.Unlock()
 		return o.latest, nil
 	}
-	token, found, err := objectstore.Read(ctx, o.cfg.Store, o.prefix()+o.cfg.Self, maxTokenBytes)
+	token, found, err := objectstore.Read(ctx, o.cfg.Store, claimKey(o.cluster, o.cfg.Self), maxTokenBytes)
 	o.mu.Lock() // after the read, so that the record has the token of a concurrent renewal
 	defer o.mu.Unlock()
 	if err != nil { // the store may also have kept the original from renewing the claim
@@ -260,7 +272,7 @@ func (o *Ownership) standing(ctx context.Context, fresh bool) (standing, error) 
 	}
 	o.stored = string(token)
 	switch {
-	case found && !slices.Contains(o.record.Tokens, o.stored):
+	case found && !o.record.knows(o.stored):
 		o.latest = overtaken
 	case o.record.Location.Directory != o.cfg.Location.Directory:
 		o.latest = copied
@@ -274,28 +286,40 @@ func (o *Ownership) standing(ctx context.Context, fresh bool) (standing, error) 
 	return o.latest, nil
 }
 
-func (o *Ownership) prefix() string { return o.cfg.ClusterID() + "/claims/" }
+func claimKey(cluster, node string) string { return cluster + "/claims/" + node }
 
-// listClaims returns the nodes that have a claim in the store.
-func (o *Ownership) listClaims(ctx context.Context) (nodes []string, err error) {
-	prefix := o.prefix()
-	for object, err := range o.cfg.Store.List(ctx, prefix) {
-		if err != nil {
-			return nil, err
+// listClaims yields the nodes that have a claim below a cluster ID.
+func (o *Ownership) listClaims(ctx context.Context, cluster string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		prefix := claimKey(cluster, "")
+		for object, err := range o.cfg.Store.List(ctx, prefix) {
+			if !yield(strings.TrimPrefix(object.Key, prefix), err) {
+				return
+			}
 		}
-		nodes = append(nodes, object.Key[len(prefix):])
 	}
-	return nodes, nil
+}
+
+// othersHaveClaims ignores this node's claim, because Run may just have written the first one.
+func (o *Ownership) othersHaveClaims(ctx context.Context) (bool, error) {
+	for node, err := range o.listClaims(ctx, o.cluster) {
+		if err != nil || node != o.cfg.Self {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 func (o *Ownership) deleteClaims(ctx context.Context, except []string) error {
-	nodes, err := o.listClaims(ctx)
-	for _, node := range nodes {
+	for node, err := range o.listClaims(ctx, o.cluster) {
 		if err == nil && !slices.Contains(except, node) {
-			err = o.cfg.Store.Delete(ctx, o.prefix()+node)
+			err = o.cfg.Store.Delete(ctx, claimKey(o.cluster, node))
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // Take makes this cluster the owner, on an operator's word. Any other cluster with the same ID loses its claims.
@@ -331,6 +355,7 @@ func (o *Ownership) takeOwn(ctx context.Context) error {
 	return o.write(ctx, func() error {
 		o.mu.Lock()
 		o.stored = o.record.newest() // an unconfirmed token may be known to another copy
+		clear(o.reported)
 		o.mu.Unlock()
 		return o.renew(ctx)
 	})

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/objectstore/memstore"
@@ -29,16 +30,19 @@ type machine struct {
 type site struct {
 	*testing.T
 	store *memstore.Store
+	url   string
 
-	mu    sync.Mutex
-	nodes map[string]*machine
+	mu     sync.Mutex
+	id     string
+	silent []string // the nodes that run but do not respond
+	nodes  map[string]*machine
 }
 
 // withSite calls f with a cluster that has been running for a while.
 func withSite(t *testing.T, size int, f func(*site)) {
 	t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &site{T: t, store: new(memstore.Store), nodes: make(map[string]*machine)}
+			s := &site{T: t, store: new(memstore.Store), id: "cluster", nodes: make(map[string]*machine)}
 			for i := range size {
 				s.add(fmt.Sprint("n", i))
 			}
@@ -54,6 +58,25 @@ func (s *site) must(err error) {
 	if err != nil {
 		s.Fatal(err)
 	}
+}
+
+type storeAt struct {
+	*memstore.Store
+	url string
+}
+
+func (s storeAt) URL() string { return s.url }
+
+func (s *site) clusterID() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.id
+}
+
+func (s *site) change(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
 }
 
 func (s *site) add(name string) {
@@ -84,7 +107,7 @@ func (s *site) start(names ...string) {
 	for _, name := range names {
 		m := s.nodes[name]
 		o := New(Config{
-			Store: s.store, Self: name, ClusterID: func() string { return "cluster" }, Peers: peersOf{s, name},
+			Store: storeAt{s.store, s.url}, Self: name, ClusterID: s.clusterID, Peers: peersOf{s, name},
 			Disk: m.disk, Path: "/data/objects.json", Location: m.location, Logger: slog.New(slog.DiscardHandler),
 		})
 		ctx, cancel := context.WithCancel(s.Context())
@@ -111,7 +134,7 @@ var fileCopy, diskCopy = Location{"other directory", "mount"}, Location{"directo
 
 // clone returns a stopped copy of the cluster.
 func (s *site) clone(at Location) *site {
-	c := &site{T: s.T, store: s.store, nodes: make(map[string]*machine)}
+	c := &site{T: s.T, store: s.store, id: s.clusterID(), nodes: make(map[string]*machine)}
 	for name, m := range s.nodes {
 		c.nodes[name] = &machine{disk: m.disk.Clone(), location: at}
 	}
@@ -153,7 +176,10 @@ func (p peersOf) Running() []string {
 }
 
 func (p peersOf) Standing(ctx context.Context, node string, fresh bool) (standing, error) {
-	if o := p.ownership(node); o != nil {
+	p.mu.Lock()
+	silent := slices.Contains(p.silent, node)
+	p.mu.Unlock()
+	if o := p.ownership(node); o != nil && !silent {
 		return o.standing(ctx, fresh)
 	}
 	return none, errors.New("down")
@@ -289,6 +315,117 @@ func TestTakeMovesTheOwnershipForGood(t *testing.T) {
 			}
 		})
 	}
+}
+
+// recoverOn returns the result of a forced recovery on a stopped node's disk.
+func (s *site) recoverOn(name string, at Location) *site {
+	r := s.clone(at)
+	maps.DeleteFunc(r.nodes, func(other string, _ *machine) bool { return other != name })
+	r.id = "recovered"
+	r.start(name)
+	return r
+}
+
+func TestAForcedRecoveryRevokesTheClaimsOfTheLostNodes(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		s.stop(s.names()...)
+		r := s.recoverOn("n0", s.nodes["n0"].location)
+		r.stop("n0") // the record remembers the former ID
+		r.start("n0")
+		time.Sleep(watchTime + renewEvery)
+		r.expectOwner(true)
+		s.start(s.names()...)
+		s.expectDoubt()
+	})
+}
+
+func TestARecoveredCopyRevokesNoClaim(t *testing.T) {
+	for _, test := range []struct {
+		at      Location
+		stopped []string
+	}{{fileCopy, []string{"n0", "n1", "n2"}}, {diskCopy, []string{"n0"}}, {diskCopy, nil}} {
+		withSite(t, 3, func(s *site) {
+			s.stop(test.stopped...)
+			s.recoverOn("n0", test.at)
+			time.Sleep(10 * time.Minute)
+			if token := s.store.Content(claimKey("cluster", "n0")); string(token) == revoked {
+				s.Errorf("%+v: the original's claim is revoked", test)
+			}
+			s.start(test.stopped...)
+			s.expectOwner(true)
+		})
+	}
+}
+
+func TestARenewalAfterTheIDHasChangedLeavesNoDoubt(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.change(func() { s.id = "recovered" })
+		time.Sleep(renewEvery)
+		s.stop("n0")
+		s.start("n0")
+		s.expectOwner(true)
+	})
+}
+
+func TestAClusterCanReturnToItsPreviousStore(t *testing.T) {
+	for _, moved := range []bool{false, true} { // an empty store with the same URL, and a copy of the bucket at another one
+		withSite(t, 3, func(s *site) {
+			use := func(store *memstore.Store, url string) {
+				s.stop(s.names()...)
+				s.store, s.url = store, url
+				s.start(s.names()...)
+				s.expectOwner(true)
+				time.Sleep(time.Hour + time.Second)
+			}
+			first, other, url := s.store, new(memstore.Store), ""
+			if moved {
+				url = "s3://other"
+				for _, key := range first.Keys() {
+					other.SetContent(key, first.Content(key))
+				}
+			}
+			use(other, url)
+			use(first, "")
+		})
+	}
+}
+
+func TestSilentNodesDoNotHelpACopy(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		c := s.clone(diskCopy)
+		s.stop("n0") // so the copy of n0 holds its claim
+		c.start(c.names()...)
+		c.expectDoubt()
+		c.stop("n1")
+		c.change(func() { c.silent = []string{"n2"} })
+		c.expectDoubt()
+	})
+	withSite(t, 3, func(s *site) {
+		s.change(func() { s.silent = []string{"n1", "n2"} })
+		s.store.SetContent(claimKey("cluster", "n0"), []byte("another copy's token"))
+		if err := s.ownership("n0").Check(s.Context()); err == nil {
+			s.Error("the earlier claims of silent nodes outweigh a lost one")
+		}
+	})
+}
+
+type unreadableDisk struct{ log.FS }
+
+func (unreadableDisk) Open(string) (log.File, error) { return nil, errors.New("input/output error") }
+
+func TestAnUnreadableFileIsADoubtThatTakeEnds(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.stop("n0")
+		cfg := Config{
+			Store: s.store, Self: "n0", ClusterID: s.clusterID, Peers: peersOf{s, "n0"},
+			Disk: unreadableDisk{s.nodes["n0"].disk}, Path: "/data/objects.json", Location: s.nodes["n0"].location, Logger: slog.New(slog.DiscardHandler),
+		}
+		o := New(cfg)
+		if err := o.step(s.Context()); err == nil || o.Doubt() == "" {
+			s.Errorf("the renewal returned %v, and the doubt is %q", err, o.Doubt())
+		}
+		s.must(o.Take(s.Context()))
+	})
 }
 
 func TestLocateTellsDirectoriesApart(t *testing.T) {

@@ -17,6 +17,8 @@ import (
 const (
 	// keptTokens is the number of tokens that a node recognizes. A request that has timed out can still replace a later one's claim.
 	keptTokens = 8
+	// keptEarlierTokens is enough for the four stores that a node has used before its current one.
+	keptEarlierTokens = 4 * keptTokens
 	// maxRecordBytes limits what is read of the file.
 	maxRecordBytes = 16 << 10
 )
@@ -27,6 +29,22 @@ type record struct {
 	Node     string   `json:"node"`
 	Location Location `json:"location"`
 	Tokens   []string `json:"tokens"` // oldest first
+	Store    string   `json:"store"`  // the URL at the latest renewal
+	// Earlier has the tokens that the node may have left in other stores, oldest first. It still holds its claim if it returns to one.
+	Earlier []string     `json:"earlier,omitempty"`
+	Former  *formerClaim `json:"former,omitempty"`
+}
+
+func (r *record) knows(token string) bool {
+	return slices.Contains(r.Tokens, token) || slices.Contains(r.Earlier, token)
+}
+
+// keepTokens adds the current tokens to the earlier ones. It reports whether any was new.
+func (r *record) keepTokens() bool {
+	added := slices.DeleteFunc(slices.Clone(r.Tokens), func(token string) bool { return slices.Contains(r.Earlier, token) })
+	all := slices.Concat(r.Earlier, added)
+	r.Earlier = all[max(len(all)-keptEarlierTokens, 0):]
+	return len(added) > 0
 }
 
 func (r *record) newest() string {
@@ -40,19 +58,23 @@ func (r *record) newest() string {
 // The Ownership is loaded even if it cannot save that record, because a full disk must not keep retention from freeing the store.
 func (o *Ownership) load() error {
 	cfg := &o.cfg
+	o.cluster = cfg.ClusterID()
+	r, first := record{Cluster: o.cluster, Node: cfg.Self, Location: cfg.Location}, true
+	var saved record
 	content, err := o.readFile()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read %s: %w", cfg.Path, err)
-	}
-	r, first := record{Cluster: cfg.ClusterID(), Node: cfg.Self, Location: cfg.Location}, true
 	if err == nil {
-		var saved record
-		if err := json.Unmarshal(content, &saved); err != nil {
-			cfg.Logger.Warn("corrupt claim file; treating the data directory as a copy", "file", cfg.Path, "error", err)
-			r.Location, first = Location{Directory: "unknown"}, false
-		} else if saved.Cluster == r.Cluster && saved.Node == r.Node { // a reset or a forced recovery changes these
-			r, first = saved, false
-		}
+		err = json.Unmarshal(content, &saved)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		cfg.Logger.Warn("corrupt or unreadable claim file; treating the data directory as a copy", "file", cfg.Path, "error", err)
+		r.Location, first = Location{Directory: "unknown"}, false
+	case saved.Node != r.Node: // after a reset
+	case saved.Cluster == r.Cluster:
+		r, first = saved, false
+	case saved.Location.Directory == cfg.Location.Directory: // after a forced recovery, and not on a copy of the files
+		r.Former = &formerClaim{Cluster: saved.Cluster, Tokens: saved.Tokens}
 	}
 	o.mu.Lock()
 	o.record, o.watching = r, len(r.Tokens) > 0 && (r.Location.Mount != cfg.Location.Mount || cfg.Location.Mount == "")
@@ -74,8 +96,16 @@ func (o *Ownership) renew(ctx context.Context) error {
 	o.mu.Lock()
 	r, stored := o.record, o.stored
 	o.mu.Unlock()
+	changed := false
+	if url := o.cfg.Store.URL(); url != r.Store || stored == "" { // a store without the claim may be another endpoint with the same URL
+		changed = r.keepTokens() || url != r.Store
+		r.Store = url
+	}
 	if newest := r.newest(); newest == stored || newest == "" || r.Location != o.cfg.Location {
 		r.Location, r.Tokens = o.cfg.Location, slices.Concat(r.Tokens[max(len(r.Tokens)-keptTokens+1, 0):], []string{rand.Text()})
+		changed = true
+	}
+	if changed {
 		if err := o.save(r); err != nil {
 			return err
 		}
@@ -83,7 +113,7 @@ func (o *Ownership) renew(ctx context.Context) error {
 	o.mu.Lock()
 	o.record, o.watching = r, false
 	o.mu.Unlock()
-	if err := objectstore.Write(ctx, o.cfg.Store, o.prefix()+o.cfg.Self, []byte(r.newest())); err != nil {
+	if err := objectstore.Write(ctx, o.cfg.Store, claimKey(o.cluster, o.cfg.Self), []byte(r.newest())); err != nil {
 		return err
 	}
 	o.mu.Lock()
