@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
+	"github.com/warrenmq/warren/internal/objectstore/memstore"
 )
 
 // restartAfter kills machines, changes their disks, and starts them again.
@@ -200,4 +201,30 @@ func TestTheScrubFindsAFlippedBitAcrossRestarts(t *testing.T) {
 	}, func(cfg *node.Config) {
 		cfg.ObjectStore.ScrubInterval, cfg.ObjectStore.ScrubRate = 30*time.Second, (256<<10)/20
 	})
+}
+
+func TestTheScrubTellsAnUnreadableObjectFromAnOutage(t *testing.T) {
+	withTieredStream(t, func(c tieredCluster) {
+		unreadable := c.mustOffload()[0].key()
+		c.objects.SetFault(memstore.Failing(objectstore.Denied))
+		for range 20 {
+			time.Sleep(15 * time.Second)
+			if report := c.Machines[1].request(http.MethodGet, "/api/warren/stuck", "").Body.String(); strings.Contains(report, "corrupt or unreadable") {
+				c.t.Fatalf("expired credentials count against intact objects: %s", report)
+			}
+		}
+		c.objects.SetFault(func(ctx context.Context, op objectstore.Op, key string) (objectstore.Cause, bool) {
+			if op == objectstore.OpGet && key == unreadable {
+				return objectstore.Unreachable, false
+			}
+			return c.objects.serve(ctx, op, key)
+		})
+		c.Await(10*time.Minute, "the scrub skips the object", func() bool {
+			time.Sleep(time.Second)
+			return strings.Contains(c.Machines[1].request(http.MethodGet, "/api/warren/stuck", "").Body.String(), "found 1 object missing, corrupt or unreadable")
+		})
+		c.objects.SetFault(c.objects.serve)
+		time.Sleep(2 * time.Minute)
+		c.awaitHealthy()
+	}, func(cfg *node.Config) { cfg.ObjectStore.ScrubInterval = time.Minute })
 }

@@ -20,7 +20,7 @@ import (
 const (
 	// minScrubBytes is the least size that an object counts as, which limits the rate of requests for small objects.
 	minScrubBytes = 256 << 10
-	// scrubAttempts is the number of reads after which a pass skips an object that the store refuses to return.
+	// scrubAttempts is the number of reads after which a pass skips an object that a working store fails to return.
 	scrubAttempts = 3
 	// scrubSaveEvery is the least time between two records of the progress within a pass.
 	scrubSaveEvery = time.Minute
@@ -223,10 +223,20 @@ func (sc *objectScrubber) scrub(ctx context.Context, number uint64, pause time.D
 		if err == nil {
 			return false
 		}
-		if cause := objectstore.CauseOf(err); cause != objectstore.Unreachable && cause != objectstore.Slow && cause != objectstore.NoBucket {
+		if sc.storeWorks(ctx) {
 			attempts++
 		}
 	}
+}
+
+// storeWorks tells an unreadable object from an outage, which the cause of a failure cannot: one transfer may always break, and expired
+// credentials fail all of them.
+func (sc *objectScrubber) storeWorks(ctx context.Context) bool {
+	key, err := sc.key()
+	if err == nil {
+		_, _, err = objectstore.Read(ctx, sc.archive.node.objects(), key, maxProgressBytes)
+	}
+	return err == nil
 }
 
 func (sc *objectScrubber) verify(ctx context.Context, id streamfile.ID, uploader string) error {

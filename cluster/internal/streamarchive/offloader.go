@@ -166,7 +166,7 @@ func (o *offloader) update(t *tieredStream) {
 		})
 	}
 	o.deleter.add(removed)
-	o.manifests.set(t.id, t.remote)
+	o.manifests.set(t.id, t.facts())
 	if deleted { // an earlier leader may have left objects that the state never listed
 		wait.Signal(o.auditor.soon)
 	}

@@ -32,7 +32,6 @@ func (f *remoteFacts) exist() bool { return f.last > 0 && f.first <= f.last }
 func (f *remoteFacts) follow(q *queue.Queue) {
 	s := q.Settings()
 	f.vhost, f.name, f.maxAge, f.maxBytes, f.segmentBytes, f.local = s.VHost, s.Name, s.MaxAge, s.MaxLengthBytes, s.SegmentBytes, s.Local
-	f.objects, _ = q.Offloaded()
 	f.first = math.MaxUint64
 	if oldest, ok := q.SegmentFrom(0); ok {
 		f.first = max(oldest.First, q.First())

@@ -99,6 +99,18 @@ func (t *tieredStream) follow(s *queue.State, q *queue.Queue, group uint64, uplo
 	return true
 }
 
+// facts completes the remote facts with the number of segments that have an object, which includes the recalled ones.
+func (t *tieredStream) facts() remoteFacts {
+	f := t.remote
+	f.objects = t.offloaded
+	for _, s := range t.local {
+		if s.Uploader != "" {
+			f.objects++
+		}
+	}
+	return f
+}
+
 // isLocal reports whether the state lists a segment that is not offloaded.
 func isLocal(s *queue.State, number uint64) bool {
 	segment, listed := s.Segment(number)

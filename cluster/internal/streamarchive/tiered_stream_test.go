@@ -56,6 +56,9 @@ func TestALongTieredStreamIsScannedOnceAndInPieces(t *testing.T) {
 	expect("retention", 1, 10, segments+1)
 	do(queue.RecallSegment{Queue: 1, Number: 2000})
 	expect("a recall", 3, 0, 2000)
+	if got := stream.facts().objects; got != segments-10 {
+		t.Errorf("after a recall, the manifest counts %d objects, want %d", got, segments-10)
+	}
 	offload(2000)
 	expect("the end of the recall", 1, 0, segments+1)
 	do(queue.Forget{Queue: 1})
