@@ -7,10 +7,12 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/streamplan"
 	"github.com/warrenmq/warren/cmd/restore"
@@ -29,36 +31,40 @@ type backupMaker func(ctx context.Context, definitions []byte) (io.ReadSeekClose
 func restoreStreamsCommand() *command {
 	var store storeOptions
 	var selection streamplan.Selection
+	var acceptLoss, skipUnreadable bool
 	return &command{
-		use:     "restore_streams <s3://bucket/prefix> [--cluster-id <id>] [--vhost <vhost> [--stream <stream>]]",
+		use:     "restore_streams <s3://bucket/prefix> [--cluster-id <id>] [--vhost <vhost> [--stream <stream>]] [--accept-loss] [--skip-unreadable]",
 		minArgs: 1, maxArgs: 1, section: streams, tools: inCtl, defaultTimeout: year, allVHosts: true,
 		short: "Restores the remote messages of a lost cluster's tiered streams from its bucket",
 		long: "The URL is the lost cluster's object_store. This tool reads the bucket itself, with the credentials from the usual AWS variables " +
 			"and files, and changes nothing there. The messages keep their offsets and timestamps. The offsets of new messages jump by 2^44.\n\n" +
 			"The command verifies a stream's objects before it restores the stream. --dry-run stops there. It lists the offsets that are missing " +
-			"or corrupt, restores all others, and then exits with 65. If it is interrupted, run it again. It continues where it stopped.\n\n" +
+			"or corrupt and the streams that have no manifest, restores all else, and then exits with 65. " +
+			"If it is interrupted, run it again. It continues where it stopped.\n\n" +
 			"An existing stream must be unused. A missing one is declared with its former arguments, and gets a policy with its former limits, " +
-			"which any other policy overrides.",
+			"which any other policy overrides. If a stricter limit than the former one would remove restored messages, the stream needs --accept-loss.",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&selection.Cluster, "cluster-id", "", "ID of the lost cluster, if the bucket has the streams of several")
 			f.StringVar(&selection.Stream, "stream", "", "restore only this stream")
+			f.BoolVar(&acceptLoss, "accept-loss", false, "restore a stream even if a stricter limit in this cluster removes some of its messages")
+			f.BoolVar(&skipUnreadable, "skip-unreadable", false, "skip the offsets of an object that the store fails to return while it returns others")
 			store.flags(f)
 		},
 		run: func(c *call, args []string) error {
 			if c.changed("vhost") || c.changed("stream") {
 				selection.VHost = c.vhost
 			}
-			bucket, err := store.openStreams(c, args[0])
+			bucket, err := store.openStreams(c, args[0], skipUnreadable)
 			if err != nil {
 				return err
 			}
 			c.out.banner("Looking for tiered streams in %s ...", args[0])
-			return restoreStreams(c, bucket, selection)
+			return restoreStreams(c, bucket, selection, acceptLoss)
 		},
 	}
 }
 
-func (o *storeOptions) openStreams(c *call, url string) (streamBucket, error) {
+func (o *storeOptions) openStreams(c *call, url string, skipUnreadable bool) (streamBucket, error) {
 	cfg, err := o.config(c, "")
 	if err != nil {
 		return streamBucket{}, err
@@ -68,7 +74,7 @@ func (o *storeOptions) openStreams(c *call, url string) (streamBucket, error) {
 	if err != nil {
 		return streamBucket{}, misuse(err.Error())
 	}
-	return openStreamBucket(store)
+	return openStreamBucket(store, skipUnreadable)
 }
 
 // streamOutcome describes what happened to one stream.
@@ -84,7 +90,7 @@ type streamOutcome struct {
 	code int // the exit code, if the stream is not complete
 }
 
-func restoreStreams(c *call, bucket streamBucket, selection streamplan.Selection) error {
+func restoreStreams(c *call, bucket streamBucket, selection streamplan.Selection, acceptLoss bool) error {
 	c.node.Dry = nil // restore.Run handles a dry run, and needs a POST to check the restore
 	var existing streamplan.Existing
 	if err := c.node.Get(c.ctx, control.Path("definitions"), &existing); err != nil {
@@ -112,7 +118,7 @@ func restoreStreams(c *call, bucket streamBucket, selection streamplan.Selection
 	for _, e := range entries {
 		o := streamOutcome{VHost: e.VHost, Name: e.Name, Manifest: e.Key()}
 		if err = e.Err; err == nil {
-			err = o.restore(c, bucket, e, &existing)
+			err = o.restore(c, bucket, e, &existing, acceptLoss)
 		}
 		if o.finish(c, err); o.code == exitInterrupted {
 			return reportStreams(c, append(outcomes, o))
@@ -122,7 +128,7 @@ func restoreStreams(c *call, bucket streamBucket, selection streamplan.Selection
 	return reportStreams(c, outcomes)
 }
 
-func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, existing *streamplan.Existing) error {
+func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, existing *streamplan.Existing, acceptLoss bool) error {
 	progress := restoreProgress{out: &c.out, terminal: isTerminal(c.out.stderr)}
 	defer progress.clear()
 	report, makeBackup, err := bucket.scan(c.ctx, e, func(done, all int64) {
@@ -146,6 +152,14 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 		Progress: func(phase string, at int64) {
 			progress.show(fmt.Sprintf("%s %q", phase, e.Name), min(at, progress.size))
 		},
+	}
+	opts.CheckLimits = func(target queue.Settings) error {
+		if loss := streamplan.Loss(e.Settings, target, &report, time.Now()); loss != "" && acceptLoss {
+			opts.Warn(fmt.Sprintf("stream %q in virtual host %q: %s", e.Name, e.VHost, loss))
+		} else if loss != "" {
+			return errors.New(loss + "; raise the limit, or pass --accept-loss")
+		}
+		return nil
 	}
 	opts.User, _ = c.node.Login()
 	result, err := restore.Run(c.ctx, c.node.Client, file, opts)
@@ -174,6 +188,8 @@ func (o *streamOutcome) finish(c *call, err error) {
 		o.code, o.Error = exitInterrupted, "the command was interrupted"
 	case conflict:
 		o.code, o.Error = exitSoftware, err.Error()+"; delete that queue, or restore into another cluster"
+	case f != nil && errors.Is(err, manifest.ErrUnreadable):
+		o.code, o.Error = f.code, err.Error()+"; make the object readable, or pass --skip-unreadable to restore the stream without its messages"
 	case f != nil:
 		o.code, o.Error = f.code, err.Error()
 	case o.Messages == 0:
@@ -203,6 +219,9 @@ func (o *streamOutcome) text(dryRun bool) string {
 	for _, gap := range o.Gaps {
 		details = append(details, gap.String())
 	}
+	for _, jump := range o.Jumps {
+		details = append(details, jump.String())
+	}
 	for _, key := range o.Superseded {
 		details = append(details, key+" is ignored, because a newer object has some of its offsets")
 	}
@@ -228,7 +247,7 @@ func reportStreams(c *call, outcomes []streamOutcome) error {
 		}
 		return c.out.print(strings.Join(lines, "\n"), result)
 	}
-	message := "Some messages are missing or corrupt."
+	message := "Some messages are missing, corrupt or unreadable."
 	if slices.ContainsFunc(outcomes, func(o streamOutcome) bool { return !o.Restored }) {
 		message = "Some streams are not restored. To continue, run the command again. No message is restored twice."
 	}

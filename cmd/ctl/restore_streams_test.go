@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -33,6 +34,8 @@ func serveReadOnly(t *testing.T, store *memstore.Store) {
 				}
 			}
 			fmt.Fprint(w, "</ListBucketResult>")
+		case bytes.HasPrefix(content, []byte("archived")):
+			http.Error(w, "<Error><Code>InvalidObjectState</Code></Error>", http.StatusForbidden)
 		case content == nil:
 			http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
 		default:
@@ -81,7 +84,16 @@ func TestRestoreStreamsNeedsOnlyTheBucket(t *testing.T) {
 	flipped[1000] ^= 1
 	store.SetContent(first, flipped)
 	expect(exitData, "offsets 0-0 are corrupt in "+first, "--dry-run")
+	copy(flipped, "archived")
+	store.SetContent(first, flipped)
+	expect(exitUnavailable, "pass --skip-unreadable", "--dry-run")
+	expect(exitData, "are unreadable in "+first, "--dry-run", "--skip-unreadable")
 	store.SetContent(first, intact)
+	manifestKey := store.Keys()[slices.IndexFunc(store.Keys(), func(key string) bool { return strings.Contains(key, "/manifests/") })]
+	saved := store.Content(manifestKey)
+	store.SetContent(manifestKey, nil)
+	expect(exitData, path.Dir(first)+"/ have no manifest")
+	store.SetContent(manifestKey, saved)
 	expect(0, `Would restore stream "s" in virtual host "/": 12 message(s)`, "--dry-run")
 	expect(exitData, "no manifest", "--stream", "other")
 	if queues := target.do(t, "list_queues", "name", "--silent"); queues != "" {
@@ -91,4 +103,22 @@ func TestRestoreStreamsNeedsOnlyTheBucket(t *testing.T) {
 	p.lists("list_policies", `restored-s.*"local-max-length-bytes":0.*"max-age":"86400s"`)
 	p.await("the manifests", completeManifests, `^2$`)
 	expect(0, "An earlier run restored")
+
+	// An existing stream is compared with the manifest, whose messages here are within an hour of their max-age.
+	m, err := manifest.Decode(saved)
+	if m.Settings.MaxAge = "1800s"; err == nil {
+		saved, err = m.Encode()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	store.SetContent(manifestKey, saved)
+	lostID, _, _ := strings.Cut(manifestKey, "/")
+	_, target, _ = start()
+	target.do(t, "declare_queue", "s", "--arguments", `{"x-queue-type": "stream"}`)
+	target.do(t, "set_policy", "tiered", "^s$", `{"max-age": "20m"}`)
+	expect(exitUnavailable, "max-age of 20m0s in this cluster is stricter", "--cluster-id", lostID)
+	expect(0, "would remove restored messages", "--cluster-id", lostID, "--accept-loss", "--dry-run")
+	target.do(t, "set_policy", "tiered", "^s$", `{"max-age": "30m"}`)
+	expect(0, `Restored stream "s"`, "--cluster-id", lostID)
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
 )
 
-func openStreamBucket(store objectstore.Store) (streamBucket, error) {
+func openStreamBucket(store objectstore.Store, skipUnreadable bool) (streamBucket, error) {
 	bucket := clustercapture.FromBucket(store)
+	bucket.SkipUnreadable = skipUnreadable
 	return streamBucket{
 		manifests: bucket.Manifests,
 		scan: func(ctx context.Context, e manifest.Entry, progress func(done, all int64)) (manifest.Report, backupMaker, error) {

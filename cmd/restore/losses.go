@@ -193,6 +193,14 @@ func (r *run) reread(ctx context.Context, check func(file io.Reader) error) erro
 // checkLosses reports expected message losses, either as a *LossError or as warnings in the plan. It reads the backup file only if a queue
 // is at risk, or if the messages are appended.
 func (r *run) checkLosses(ctx context.Context, p *plan) error {
+	if r.CheckLimits != nil {
+		for _, q := range p.risks {
+			if err := r.CheckLimits(q.now); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 	if len(p.risks) > 0 {
 		if err := r.reread(ctx, func(file io.Reader) error { return measure(p.risks, file, time.Now()) }); err != nil {
 			return err

@@ -21,6 +21,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/standby"
@@ -47,6 +48,9 @@ type Options struct {
 	AcceptLoss bool
 	// Verified, if set, is the summary of a backup that the caller has verified. That saves one pass over the file.
 	Verified *backup.Summary
+	// CheckLimits, if set, replaces the check for losses, for a backup that lacks its queues' former limits. It gets the settings that a
+	// queue will have, if its limits differ from those in the backup. Its error ends the restore before anything is changed.
+	CheckLimits func(queue.Settings) error
 
 	Warn func(text string)
 	// Progress is called with the current phase and the read offset in the file. It is never called concurrently.

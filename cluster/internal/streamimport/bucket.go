@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
@@ -25,24 +26,18 @@ const (
 )
 
 // Bucket reads the streams below one prefix.
-type Bucket struct{ Store objectstore.Store }
+type Bucket struct {
+	Store objectstore.Store
+	// SkipUnreadable makes Scan record a gap instead of failing with manifest.ErrUnreadable.
+	SkipUnreadable bool
+}
 
-// Manifests reads the manifests of one cluster, or of all if cluster is "". An invalid manifest is an entry with an error.
-func (b Bucket) Manifests(ctx context.Context, cluster string) (entries []manifest.Entry, err error) {
-	prefix := ""
-	if cluster != "" {
-		prefix = manifest.ClusterPrefix(cluster)
-	}
-	for o, err := range b.Store.List(ctx, prefix) {
-		if err != nil {
-			return nil, err
-		}
-		if l, ok := manifest.ParseKey(o.Key); ok {
-			entries = append(entries, manifest.Entry{Location: l, Written: o.Modified})
-		}
-		if len(entries) > maxManifests {
-			return nil, fmt.Errorf("%s has more than %d manifests", b.Store.URL(), maxManifests)
-		}
+// Manifests reads the manifests of one cluster, or of all if cluster is "". An invalid manifest is an entry with an error, and so is a
+// stream whose objects no manifest describes.
+func (b Bucket) Manifests(ctx context.Context, cluster string) ([]manifest.Entry, error) {
+	entries, uploaded, err := b.listStreams(ctx, cluster)
+	if err != nil {
+		return nil, err
 	}
 	size := 0
 	for i := range entries {
@@ -57,8 +52,46 @@ func (b Bucket) Manifests(ctx context.Context, cluster string) (entries []manife
 		if e.Err = err; err == nil {
 			e.Manifest, e.Err = manifest.Decode(content)
 		}
+		delete(uploaded, e.Location)
+		for _, former := range e.FormerClusters {
+			delete(uploaded, manifest.Location{Cluster: former, Group: e.Group, Stream: e.Stream})
+		}
 	}
+	for l, written := range uploaded {
+		err := fmt.Errorf("the objects below %s have no manifest; it was deleted, or no node of version 0.5.0 or later has led the stream",
+			streamfile.StreamPrefix(l.Cluster, l.Group, l.Stream))
+		entries = append(entries, manifest.Entry{Location: l, Written: written, Err: err})
+	}
+	slices.SortFunc(entries, func(x, y manifest.Entry) int {
+		return cmp.Or(cmp.Compare(x.Cluster, y.Cluster), cmp.Compare(x.Group, y.Group), cmp.Compare(x.Stream, y.Stream))
+	})
 	return entries, nil
+}
+
+// listStreams returns an unread entry for each manifest, and the time of the latest upload of each stream that has objects.
+func (b Bucket) listStreams(ctx context.Context, cluster string) (entries []manifest.Entry, uploaded map[manifest.Location]time.Time, err error) {
+	prefix := ""
+	if cluster != "" {
+		prefix = cluster + "/"
+	}
+	uploaded = make(map[manifest.Location]time.Time)
+	for o, err := range b.Store.List(ctx, prefix) {
+		if err != nil {
+			return nil, nil, err
+		}
+		uploader, _, _ := strings.Cut(o.Key, "/")
+		if l, ok := manifest.ParseKey(o.Key); ok {
+			entries = append(entries, manifest.Entry{Location: l, Written: o.Modified})
+		} else if id, ok := streamfile.ParseObjectKey(uploader, o.Key); ok {
+			if l := (manifest.Location{Cluster: uploader, Group: id.Group, Stream: uint64(id.Queue)}); !o.Modified.Before(uploaded[l]) {
+				uploaded[l] = o.Modified
+			}
+		}
+		if max(len(entries), len(uploaded)) > maxManifests {
+			return nil, nil, fmt.Errorf("%s has more than %d streams", b.Store.URL(), maxManifests)
+		}
+	}
+	return entries, uploaded, nil
 }
 
 // isOutage reports whether a failure concerns more than the object that was requested.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,7 +75,7 @@ func (r *rig) flip(key string, at int) {
 
 func (r *rig) scan() *Stream {
 	r.Helper()
-	s, err := Bucket{r.store}.Scan(context.Background(), r.entry, func(int64, int64) {})
+	s, err := Bucket{Store: r.store}.Scan(context.Background(), r.entry, func(int64, int64) {})
 	must(r, err)
 	return s
 }
@@ -186,7 +187,7 @@ func TestAFailingStoreIsNotAGap(t *testing.T) {
 		r.upload("cluster", 1, 10, true)
 		for _, cause := range []objectstore.Cause{objectstore.Unreachable, objectstore.Denied} {
 			r.store.SetFault(memstore.Failing(cause, objectstore.OpGet))
-			if _, err := (Bucket{r.store}).Scan(t.Context(), r.entry, func(int64, int64) {}); objectstore.CauseOf(err) != cause {
+			if _, err := (Bucket{Store: r.store}).Scan(t.Context(), r.entry, func(int64, int64) {}); objectstore.CauseOf(err) != cause {
 				t.Errorf("the scan returned %v, want %s", err, cause)
 			}
 		}
@@ -207,13 +208,76 @@ func TestACorruptManifestHidesNoOther(t *testing.T) {
 	must(t, err)
 	r.store.SetContent(r.entry.Key(), content)
 	r.store.SetContent(manifest.Location{Cluster: "other", Group: 1, Stream: 7}.Key(), content[1:])
-	all, err := Bucket{r.store}.Manifests(t.Context(), "")
+	all, err := Bucket{Store: r.store}.Manifests(t.Context(), "")
 	if err != nil || len(all) != 2 || all[0].Name != "s" || all[1].Err == nil {
 		t.Errorf("the manifests are %+v (error: %v)", all, err)
 	}
-	if one, err := (Bucket{r.store}).Manifests(t.Context(), "cluster"); err != nil || len(one) != 1 {
+	if one, err := (Bucket{Store: r.store}).Manifests(t.Context(), "cluster"); err != nil || len(one) != 1 {
 		t.Errorf("one cluster's manifests are %+v (error: %v)", one, err)
 	}
+}
+
+func TestObjectsWithoutAManifestAreReported(t *testing.T) {
+	r := newRig(t, 20, 2)
+	r.upload("former", 1, 10, true)
+	r.upload("cluster", 11, 20, true)
+	r.store.SetContent("cluster/claims/node", []byte("token"))
+	for cluster, want := range map[string]int{"": 2, "cluster": 1} {
+		entries, err := Bucket{Store: r.store}.Manifests(t.Context(), cluster)
+		if err != nil || len(entries) != want || !strings.Contains(fmt.Sprint(entries[0].Err), "below cluster/1/7/ have no manifest") {
+			t.Errorf("cluster %q has the streams %+v (error: %v)", cluster, entries, err)
+		}
+	}
+	content, err := r.entry.Encode()
+	must(t, err)
+	r.store.SetContent(r.entry.Key(), content)
+	if entries, err := (Bucket{Store: r.store}).Manifests(t.Context(), ""); err != nil || len(entries) != 1 || entries[0].Err != nil {
+		t.Errorf("with the manifest, the streams are %+v (error: %v)", entries, err)
+	}
+}
+
+func TestANewerObjectDoesNotHideOneThatIsMissingBesideAJump(t *testing.T) {
+	r := newRig(t, epochSeqs+5, 3)
+	r.upload("cluster", 1, 10, true)
+	missing := r.upload("cluster", 11, 20, true)
+	r.upload("cluster", epochSeqs+1, epochSeqs+5, true)
+	r.upload("cluster", epochSeqs+6, epochSeqs+8, true)
+	if report := r.scan().Report; len(report.Gaps) > 0 || !slices.Equal(report.Jumps, []manifest.Jump{{FirstOffset: 20, LastOffset: epochSeqs - 1}}) {
+		t.Errorf("with all objects, the report is %+v", report)
+	}
+	r.store.SetContent(missing, nil)
+	r.expect(r.scan(), fmt.Sprintf("[missing 10-%d]", uint64(epochSeqs-1)), [2]uint64{0, 9}, [2]uint64{epochSeqs, epochSeqs + 7})
+}
+
+func TestAnUnreadableObjectIsAGapOnlyOnRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 30, 3)
+		r.upload("cluster", 1, 10, true)
+		unreadable := r.upload("cluster", 11, 20, true)
+		r.upload("cluster", 21, 30, true)
+		scan := func(skip bool) (*Stream, error) {
+			return Bucket{Store: r.store, SkipUnreadable: skip}.Scan(t.Context(), r.entry, func(int64, int64) {})
+		}
+		for _, cause := range []objectstore.Cause{objectstore.Failed, objectstore.Unreachable, objectstore.Denied} {
+			r.store.SetFault(func(_ context.Context, _ objectstore.Op, key string) (objectstore.Cause, bool) {
+				if key == unreadable {
+					return cause, false
+				}
+				return "", false
+			})
+			if _, err := scan(false); !errors.Is(err, manifest.ErrUnreadable) {
+				t.Errorf("%s: the scan returned %v", cause, err)
+			}
+			s, err := scan(true)
+			must(t, err)
+			r.expect(s, "[unreadable 10-19]", [2]uint64{0, 29})
+
+			r.store.SetFault(memstore.Failing(cause, objectstore.OpGet))
+			if _, err := scan(true); err == nil || errors.Is(err, manifest.ErrUnreadable) {
+				t.Errorf("%s for all objects: the scan returned %v", cause, err)
+			}
+		}
+	})
 }
 
 // Whatever an object contains, each offset is either restored intact or reported.

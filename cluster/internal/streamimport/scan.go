@@ -40,27 +40,57 @@ func (b Bucket) Scan(ctx context.Context, e manifest.Entry, progress func(done, 
 	}
 	objects, superseded := disjoint(listed)
 	s := &Stream{store: b.Store, entry: e, last: e.Last}
-	s.Report = manifest.Report{Objects: len(objects), Gaps: []manifest.Gap{}, Superseded: append([]string{}, superseded...)}
+	s.Report = manifest.Report{Objects: len(objects), Gaps: []manifest.Gap{}, Jumps: []manifest.Jump{}, Superseded: append([]string{}, superseded...)}
 	var done, all int64
 	for _, o := range listed {
 		s.last = max(s.last, o.Last)
 	}
+	counted := 0 // the objects that the manifest knows; newer ones must not make up for a missing one
 	for _, o := range objects {
-		all += o.size
+		if all += o.size; o.First <= e.Last {
+			counted++
+		}
 	}
 	next := e.First
 	for _, o := range objects {
-		if jump := o.First > next && o.First-next >= epochSeqs/2; !jump || len(objects) < e.Objects {
+		jump := o.First > next && o.First-next >= epochSeqs/2
+		if jump {
+			s.Report.Jumps = append(s.Report.Jumps, manifest.Jump{FirstOffset: next - 1, LastOffset: o.First - 2})
+		}
+		if !jump || counted < e.Objects {
 			s.addGap(next, o.First-1, nil, nil)
 		}
-		if err := s.scanObject(ctx, o, max(next, o.First)); err != nil {
-			return nil, fmt.Errorf("read %s: %w", o.key(), err)
+		if err := s.scanOrSkip(ctx, o, max(next, o.First), b.SkipUnreadable); err != nil {
+			return nil, err
 		}
 		next, done = o.Last+1, done+o.size
 		progress(done, all)
 	}
 	s.addGap(next, e.Last, nil, nil)
 	return s, nil
+}
+
+// scanOrSkip skips all of an unreadable object. Its transfer may break at another byte each time, and the next scan must have the same result.
+func (s *Stream) scanOrSkip(ctx context.Context, o *object, next uint64, skip bool) error {
+	report, pieces := s.Report, s.pieces
+	err := s.scanObject(ctx, o, next)
+	switch {
+	case err == nil:
+		return nil
+	case objectstore.CauseOf(err) == "" || !s.storeWorks(ctx):
+		return fmt.Errorf("read %s: %w", o.key(), err)
+	case !skip:
+		return fmt.Errorf("%w: %w", manifest.ErrUnreadable, err)
+	}
+	gap := manifest.Gap{FirstOffset: next - 1, LastOffset: o.Last - 1, Cause: manifest.Unreadable, Object: o.key(), Detail: err.Error()}
+	report.Gaps = append(report.Gaps, gap)
+	s.Report, s.pieces = report, pieces
+	return nil
+}
+
+func (s *Stream) storeWorks(ctx context.Context) bool {
+	_, _, err := objectstore.Read(ctx, s.store, s.entry.Key(), manifest.MaxBytes)
+	return err == nil
 }
 
 // scanObject skips the rest of each block that is corrupt.
@@ -98,6 +128,9 @@ func (s *Stream) count(m *backup.Message) error {
 	r, n := &s.Report, uint64(m.Ordinals())
 	if r.Messages == 0 {
 		r.FirstOffset = m.Seq - 1
+	}
+	if r.Messages == 0 || m.Enqueued.Before(r.Oldest) {
+		r.Oldest = m.Enqueued
 	}
 	r.Messages, r.BodyBytes, r.LastOffset = r.Messages+n, r.BodyBytes+uint64(len(m.Body)), m.Seq+n-2
 	return nil

@@ -3,6 +3,7 @@ package streamplan
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
 )
@@ -25,8 +27,8 @@ type Selection struct {
 	Target string
 }
 
-// Choose returns the selected streams by name, which must belong to one cluster. It includes the unreadable manifests, unless a stream was
-// named and found. Of two streams with one name, it chooses the later one. The other was deleted, but its objects were left.
+// Choose returns the selected streams by name, which must belong to one cluster. It includes the streams without a valid manifest, unless a
+// stream was named and found. Of two streams with one name, it chooses the later one. The other was deleted, but its objects were left.
 func (s Selection) Choose(entries []manifest.Entry, warn func(string)) ([]manifest.Entry, error) {
 	entries = slices.DeleteFunc(slices.Clone(entries), func(e manifest.Entry) bool {
 		own := e.Cluster == s.Target && s.Cluster == ""
@@ -103,9 +105,18 @@ func (x *Existing) Definitions(m *manifest.Manifest) ([]byte, error) {
 	file["queues"] = []any{map[string]any{"vhost": m.VHost, "name": m.Name, "type": "stream", "durable": true, "auto_delete": false, "arguments": arguments}}
 	if m.Settings != (manifest.Settings{}) {
 		file["policies"] = []any{map[string]any{
-			"vhost": m.VHost, "name": fmt.Sprintf("restored-%.60s", m.Name), "pattern": "^" + regexp.QuoteMeta(m.Name) + "$",
+			"vhost": m.VHost, "name": policyName(m.Name), "pattern": "^" + regexp.QuoteMeta(m.Name) + "$",
 			"apply-to": "streams", "priority": policyPriority, "definition": m.Settings,
 		}}
 	}
 	return json.Marshal(file)
+}
+
+// policyName returns a different name for each stream, of at most 255 bytes.
+func policyName(stream string) string {
+	if utf8.RuneCountInString(stream) <= 60 {
+		return "restored-" + stream
+	}
+	digest := sha256.Sum256([]byte(stream))
+	return fmt.Sprintf("restored-%.56s-%x", stream, digest[:8])
 }

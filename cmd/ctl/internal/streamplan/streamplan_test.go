@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
 )
 
@@ -52,5 +54,40 @@ func TestDefinitionsHaveOnlyWhatTheClusterLacks(t *testing.T) {
 	x.Queues = []name{{"v", "a.*"}}
 	if file, err = x.Definitions(m); err != nil || string(file) != "{}" {
 		t.Errorf("an existing stream gets %s (error: %v)", file, err)
+	}
+}
+
+func TestLongNamesGetDifferentPolicies(t *testing.T) {
+	long := strings.Repeat("\U0001F407", 60)
+	if a, b := policyName(long+"a"), policyName(long+"b"); a == b || len(a) > 255 || len(policyName(long)) > 255 {
+		t.Errorf("the policies are %q and %q", a, b)
+	}
+}
+
+func TestOnlyAStricterLimitIsALoss(t *testing.T) {
+	now := time.Now()
+	messages := &manifest.Report{BodyBytes: 1000, Oldest: now.Add(-48 * time.Hour)}
+	limited := manifest.Settings{MaxAge: "86400s", MaxBytes: new(int64(900))}
+	hours := func(n int64) queue.Settings { return queue.Settings{MaxAge: queue.Limit{Set: true, N: n * 3600_000}} }
+	bytes := func(n int64) queue.Settings { return queue.Settings{MaxLengthBytes: queue.Limit{Set: true, N: n}} }
+	for _, test := range []struct {
+		name   string
+		former manifest.Settings
+		target queue.Settings
+		lost   bool
+	}{
+		{"no limit", limited, queue.Settings{}, false},
+		{"the same age", limited, hours(24), false},
+		{"the same size", limited, bytes(900), false},
+		{"a lower age", limited, hours(23), true},
+		{"a lower size", limited, bytes(899), true},
+		{"a new age", manifest.Settings{}, hours(24), true},
+		{"a new size", manifest.Settings{}, bytes(999), true},
+		{"a new age that no message has reached", manifest.Settings{}, hours(50), false},
+		{"a new size that all messages fit", manifest.Settings{}, bytes(1000), false},
+	} {
+		if loss := Loss(test.former, test.target, messages, now); (loss != "") != test.lost {
+			t.Errorf("%s: the loss is %q", test.name, loss)
+		}
 	}
 }
