@@ -188,8 +188,13 @@ func TestTheScrubFindsAFlippedBitAcrossRestarts(t *testing.T) {
 		}
 		restarts := 0
 		for ; !found() && restarts < 2*len(segments); restarts++ {
-			c.restartAfter(func(*disk) {}, c.Machines...)
-			time.Sleep(15 * time.Second)
+			for _, m := range c.Machines {
+				m.Kill()
+			}
+			for _, m := range c.Machines {
+				m.Start()
+			}
+			time.Sleep(22 * time.Second) // the cluster may not converge, because a leader that has found the corruption keeps its group
 		}
 		if !found() || restarts < 2 {
 			c.t.Fatalf("after %d restarts, the corruption is found: %t", restarts, found())
