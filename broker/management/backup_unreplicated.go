@@ -45,7 +45,7 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 	}
 	if c, known := b.capture.(standby.OriginCapture); known {
 		origin := c.Origin()
-		if b.header.ID = origin.BackupID; origin.NeverServed {
+		if b.header.ID = origin.BackupID; origin.NothingToSave {
 			b.backupContents, b.header.Definitions = backupContents{}, standby.MarkUnreplicated([]byte("{}"))
 		}
 	}

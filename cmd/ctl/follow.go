@@ -171,7 +171,9 @@ func follow(c *call, o *followOptions, urls string) error {
 	if o.Overwrite {
 		const question = "Replace all definitions, users and messages of this cluster with those of %s?"
 		c.out.warn(describeOverwrite(c, s))
-		if s.Role == roleFenced && !s.NeverServed {
+		if s.NeverServed {
+			c.out.warn("this deletes the last copy of any messages that the primary has lost; use failback instead, which checks that")
+		} else if s.Role == roleFenced {
 			c.out.warn("this deletes the messages that the new primary lacks; use failback instead, or save them first with backup --unreplicated")
 		}
 		if err := c.confirm(o.yes, question, o.URLs[0]); err != nil {

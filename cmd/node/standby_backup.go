@@ -39,7 +39,7 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 		if err != nil {
 			return nil, time.Time{}, err
 		}
-		if copied.Fenced.NeverServed() {
+		if copied.NothingToSave {
 			queues, groups = nil, nil
 		}
 		groups = slices.Compact(slices.Sorted(slices.Values(groups)))
@@ -69,7 +69,8 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 
 // positionsHandler returns the handler of standby.CallPositions.
 func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Context, io.Reader, standby.Response) error {
-	return unreplicated.Server{Store: b.cluster.Meta.Pair(), Groups: groups, GroupIDs: b.queueGroupIDs}.Serve
+	m := b.cluster.Meta
+	return unreplicated.Server{Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs}.Serve
 }
 
 // failbackHandler returns the handler of standby.CallFailback.

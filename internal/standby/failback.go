@@ -35,8 +35,8 @@ type Failback struct {
 type Origin struct {
 	// BackupID is the same in all backups of the same messages, so that a queue loads them only once.
 	BackupID [16]byte
-	// NeverServed is set if the cluster was fenced as a standby. It then has nothing of its own.
-	NeverServed bool
+	// NothingToSave is set if the cluster was fenced as a standby, and its primary has lost nothing of that copy.
+	NothingToSave bool
 }
 
 // OriginCapture is the optional part of a management.Capture that a management.UnreplicatedFunc returns.

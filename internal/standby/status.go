@@ -52,7 +52,7 @@ type Status struct {
 	DivergedAt        *time.Time `json:"diverged_at,omitempty"`        // when this cluster was promoted by force, or closed
 
 	MaxLagSuspended bool `json:"max_lag_suspended,omitempty"` // only on the primary
-	NeverServed     bool `json:"never_served,omitempty"`      // the cluster was fenced as a standby, so it has nothing of its own
+	NeverServed     bool `json:"never_served,omitempty"`      // the cluster was fenced as a standby
 	// FormerStandbyPromoted is set if the standby that this cluster has forgotten was promoted, so that both accept clients.
 	FormerStandbyPromoted bool `json:"former_standby_promoted,omitempty"`
 

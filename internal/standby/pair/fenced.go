@@ -9,7 +9,7 @@ import (
 func copyOnly() Promotion { return Promotion{FromStandby: true} }
 
 // NeverServed reports whether a fenced cluster was a standby when its primary was promoted by force, which happens after an interrupted
-// switchover. All its data is then a copy of the primary's.
+// switchover. All its data is then a copy of the primary's, but it can be the last one if the primary has lost messages since the last round.
 func (s *State) NeverServed() bool {
 	return s.Role == Fenced && s.Promotion.FromStandby && s.Promotion.At.IsZero()
 }

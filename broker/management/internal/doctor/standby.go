@@ -44,8 +44,8 @@ func explainStandby(f *Finding) {
 		evidence = "It refuses clients, and may hold messages that the new primary lacks."
 		remedy = "Run warrenctl failback here. It brings those messages to the new primary, and makes this cluster the standby."
 	case "never_served":
-		evidence = "It has served no clients, so it has nothing to save."
-		remedy = "Run warrenctl failback here, which makes this cluster the standby again."
+		evidence = "It has served no clients, but it may have the last copy of messages that the primary has lost."
+		remedy = "Run warrenctl failback here. It asks the primary whether it has lost any, and makes this cluster the standby again."
 	case "diverged":
 		evidence = "Nothing is copied, and the old primary may hold messages that this cluster lacks."
 		remedy = "When the other cluster is fenced, run warrenctl failback there. If it is gone for good, run warrenctl forget_standby here."

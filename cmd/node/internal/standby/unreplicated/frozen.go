@@ -44,13 +44,17 @@ func (c *Copied) AwaitFrozen(ctx context.Context, status StatusFunc, groups []ui
 }
 
 // Origin identifies the unreplicated messages. The ID changes with anything that can change them: another fencing, other positions,
-// or a forced recovery of this cluster, whose groups have the given recovery epochs.
+// or a forced recovery of this cluster, whose groups have the given recovery epochs. Its first 4 bytes depend only on the fencing, so that
+// a queue can tell that it has messages from an earlier attempt. The loss of a corrupt message does not change the ID; see
+// broker/restore/append.go.
 func (c *Copied) Origin(recoveryEpochs map[uint64]uint64) standby.Origin {
 	recoveries := uint64(0)
 	for _, epoch := range recoveryEpochs {
 		recoveries += epoch
 	}
 	s := &c.Fenced
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %d %d %d %d", s.ID, s.Generation, s.Epoch, c.RecoveryPoint.UnixMilli(), recoveries, c.lowered))
-	return standby.Origin{BackupID: [16]byte(sum[:16]), NeverServed: s.NeverServed()}
+	fencing := sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.ID, s.Generation, s.Epoch))
+	id := sha256.Sum256(fmt.Appendf(nil, "%x %d %d %d %t", fencing, c.RecoveryPoint.UnixMilli(), recoveries, c.lowered, c.NothingToSave))
+	copy(id[:4], fencing[:])
+	return standby.Origin{BackupID: [16]byte(id[:16]), NothingToSave: c.NothingToSave}
 }

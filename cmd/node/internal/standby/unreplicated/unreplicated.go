@@ -19,7 +19,6 @@ import (
 )
 
 const (
-	maxRequestBytes = 1 << 10
 	maxPositions    = 1 << 24
 	maxHistoryBytes = 4 << 20
 
@@ -32,10 +31,15 @@ type request struct {
 	Generation   uint64 `json:"generation"`
 	SwitchedOver bool   `json:"switched_over,omitempty"` // see pair.State.PromotedCopy
 	History      bool   `json:"history,omitempty"`       // the caller can read the history; release 0.4.0 cannot
+
+	Copy *standbyCopy `json:"copy,omitempty"` // asks for the flag intact
 }
 
-// hasHistory is set in header.Positions if pair.Promotion.History follows the positions, in JSON.
-const hasHistory = 1 << 63
+// The flags in header.Positions.
+const (
+	hasHistory = 1 << 63 // pair.Promotion.History follows the positions, in JSON
+	intact     = 1 << 62 // the primary has lost nothing of request.Copy
+)
 
 // The response is a header and its positions, in little-endian byte order.
 type (
@@ -57,20 +61,32 @@ type Store interface {
 // Groups is the part of round.Groups that a Server uses.
 type Groups interface {
 	PromotedPositions(ctx context.Context, group uint64) ([]round.QueuePosition, error)
+	Start(ctx context.Context, group, since uint64) (round.Capture, error)
+}
+
+// Meta is the part of meta.MirrorStore that a Server uses.
+type Meta interface {
+	RecoveryEpoch() uint64
+	Lineage(earlier lineage.Point) (last lineage.Point, contained bool)
 }
 
 // Server serves standby.CallPositions. All fields are required.
 type Server struct {
-	Store    Store
-	Groups   Groups
-	GroupIDs func() []uint64
+	Store  Store
+	Groups Groups
+	Meta   Meta
+	// RecoveryEpochs returns a new map with the number of forced recoveries of each queue group, and so lists the groups.
+	RecoveryEpochs func() map[uint64]uint64
 }
 
 // Serve handles one call, as standby.Link describes.
 func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Response) error {
 	var r request
-	if err := json.NewDecoder(io.LimitReader(body, maxRequestBytes)).Decode(&r); err != nil {
+	if err := json.NewDecoder(io.LimitReader(body, maxHistoryBytes)).Decode(&r); err != nil {
 		return fmt.Errorf("%w: %w", standby.ErrInvalid, err)
+	}
+	if r.Copy != nil {
+		return s.serveStandby(ctx, r, response)
 	}
 	positions, promotion, err := s.positions(ctx, r)
 	if err != nil {
@@ -88,6 +104,24 @@ func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Resp
 	return nil
 }
 
+// serveStandby responds to a cluster that was fenced as a standby. There are no positions, because nothing was copied from it.
+func (s Server) serveStandby(ctx context.Context, r request, response standby.Response) error {
+	p, err := s.Store.Current(ctx)
+	if err != nil {
+		return err
+	}
+	h := header{RecoveryPoint: time.Time{}.UnixMilli()}
+	if p.HasFenced(r.Pair, r.Generation) {
+		if ok, err := s.isIntact(ctx, r.Copy); err != nil {
+			return err
+		} else if ok {
+			h.Positions = intact
+		}
+	}
+	_ = binary.Write(response, binary.LittleEndian, h) // the caller detects a response that breaks off
+	return nil
+}
+
 // positions returns the promotion that r names, and its positions. It returns neither if this cluster does not have
 // them. The caller then saves whole queues, which repeats messages but loses none.
 func (s Server) positions(ctx context.Context, r request) (positions []position, promotion pair.Promotion, err error) {
@@ -96,7 +130,7 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 	if err != nil || !ok {
 		return nil, pair.Promotion{}, err
 	}
-	for _, group := range s.GroupIDs() {
+	for group := range s.RecoveryEpochs() {
 		found, err := s.Groups.PromotedPositions(ctx, group)
 		if err != nil {
 			return nil, pair.Promotion{}, fmt.Errorf("read the positions of queue group %d: %w", group, err)
@@ -119,6 +153,8 @@ type Copied struct {
 	Positions     map[queue.ID]queue.Position // by the fenced cluster's IDs; a queue that is missing was not copied, or was deleted since
 	RecoveryPoint time.Time                   // zero if the new primary has no positions
 	Fenced        pair.State                  // the state of the fenced cluster when it asked
+	// NothingToSave is set if the cluster was fenced as a standby, and its primary has confirmed that it has lost nothing of that copy.
+	NothingToSave bool
 
 	history map[uint64]lineage.Point // see pair.Promotion
 	lowered uint64                   // the sum of the positions that LimitToSharedHistory has lowered
@@ -137,23 +173,24 @@ func Ask(ctx context.Context, store Store, caller standby.Caller, queues []queue
 	if err := p.CheckFenced(); err != nil {
 		return Copied{}, standby.Conflict("%w", err)
 	}
-	if p.NeverServed() {
+	r := request{Pair: p.ID, Generation: p.Generation, SwitchedOver: p.SwitchedOver(), History: true, Copy: copyOf(&p)}
+	if p.NeverServed() && r.Copy == nil { // the primary cannot tell whether it has lost messages, so whole queues are saved
 		return Copied{Fenced: p}, nil
 	}
-	copied, err := call(ctx, caller, &p, queues)
+	copied, err := call(ctx, caller, p.Peer, r, queues)
 	if err != nil {
 		return Copied{}, fmt.Errorf("cannot learn from the new primary which messages it has: %w; if that cannot be fixed, %s", err, fullBackup)
 	}
-	copied.Fenced = p
+	copied.Fenced, copied.NothingToSave = p, copied.NothingToSave && r.Copy != nil
 	return copied, nil
 }
 
-func call(ctx context.Context, caller standby.Caller, p *pair.State, queues []queue.ID) (Copied, error) {
-	body, err := json.Marshal(request{p.ID, p.Generation, p.SwitchedOver(), true})
+func call(ctx context.Context, caller standby.Caller, peer pair.Peer, r request, queues []queue.ID) (Copied, error) {
+	body, err := json.Marshal(r)
 	if err != nil {
 		return Copied{}, err
 	}
-	response, err := caller.Call(ctx, p.Peer, standby.CallPositions, body)
+	response, err := caller.Call(ctx, peer, standby.CallPositions, body)
 	if err != nil {
 		return Copied{}, err
 	}
@@ -167,15 +204,15 @@ func decode(r io.Reader, queues []queue.ID) (Copied, error) {
 	if err := binary.Read(r, binary.LittleEndian, &h); err != nil {
 		return Copied{}, fmt.Errorf("read the response: %w", err)
 	}
-	withHistory := h.Positions&hasHistory != 0
-	if h.Positions &^= hasHistory; h.Positions > maxPositions {
+	withHistory, isIntact := h.Positions&hasHistory != 0, h.Positions&intact != 0
+	if h.Positions &^= hasHistory | intact; h.Positions > maxPositions {
 		return Copied{}, fmt.Errorf("%w: %d positions exceed the limit of %d", round.ErrMalformed, h.Positions, maxPositions)
 	}
 	wanted := make(map[queue.ID]bool, len(queues))
 	for _, id := range queues {
 		wanted[id] = true
 	}
-	copied := Copied{Positions: make(map[queue.ID]queue.Position), RecoveryPoint: time.UnixMilli(h.RecoveryPoint)}
+	copied := Copied{Positions: make(map[queue.ID]queue.Position), RecoveryPoint: time.UnixMilli(h.RecoveryPoint), NothingToSave: isIntact}
 	for range h.Positions {
 		var p position
 		if err := binary.Read(r, binary.LittleEndian, &p); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"reflect"
 	"strings"
 	"testing"
@@ -31,11 +32,18 @@ type world struct {
 	fenced, primary store
 	groupErr        error
 	lostBytes       int
+
+	// The state of the primary.
+	epochs    map[uint64]uint64
+	metaEpoch uint64
+	last      map[uint64]uint64 // the last index of each group
+	status    round.GroupStatus
 }
 
 func newWorld() *world {
 	promotion := pair.Promotion{Forced: true, FromStandby: true, RecoveryPoint: time.UnixMilli(5000)}
 	return &world{
+		epochs:  map[uint64]uint64{1: 0, 2: 0, 3: 0},
 		fenced:  store{pair.State{ID: "p", Role: pair.Fenced, Generation: 2, Shift: -10}},
 		primary: store{pair.State{ID: "p", Role: pair.Primary, Generation: 2, Shift: 10, Promotion: promotion}},
 	}
@@ -50,7 +58,7 @@ func (w *world) PromotedPositions(_ context.Context, group uint64) ([]round.Queu
 
 func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte) (io.ReadCloser, error) {
 	var out response
-	server := Server{Store: &w.primary, Groups: w, GroupIDs: func() []uint64 { return []uint64{1, 2, 3} }}
+	server := Server{Store: &w.primary, Groups: w, Meta: w, RecoveryEpochs: func() map[uint64]uint64 { return maps.Clone(w.epochs) }}
 	if err := server.Serve(ctx, bytes.NewReader(request), &out); err != nil {
 		return nil, err
 	}

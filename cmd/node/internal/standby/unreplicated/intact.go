@@ -1,0 +1,66 @@
+package unreplicated
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+// standbyCopy describes what a cluster had copied when it was fenced as a standby. The fields are those of pair.Progress.
+type standbyCopy struct {
+	RecoveryEpochs map[uint64]uint64        `json:"recovery_epochs"`
+	History        map[uint64]lineage.Point `json:"history"`
+	LostRetained   uint64                   `json:"lost_retained"`
+}
+
+// copyOf returns nil if the cluster has served clients, or has no history because its primary was below level 6.
+func copyOf(s *pair.State) *standbyCopy {
+	if p := &s.Progress; s.NeverServed() && len(p.History) > 0 {
+		return &standbyCopy{p.RecoveryEpochs, p.History, p.LostRetained}
+	}
+	return nil
+}
+
+// isIntact reports whether this cluster has lost nothing that its standby has copied: it was not recovered by force, has not returned
+// from a copy of its disks, and has no lost messages. Only a round would have told the standby, and the link may have been down since.
+func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
+	epochs := s.RecoveryEpochs()
+	epochs[0] = s.Meta.RecoveryEpoch()
+	for group, copied := range c.RecoveryEpochs {
+		if epoch, exists := epochs[group]; !exists || epoch != copied {
+			return false, nil
+		}
+	}
+	if _, contained := s.Meta.Lineage(c.History[0]); !contained {
+		return false, nil
+	}
+	delete(epochs, 0)
+	lostRetained := uint64(0)
+	for group := range epochs {
+		status, cut, err := s.inspect(ctx, group, c.History[group])
+		if err != nil {
+			return false, fmt.Errorf("compare the history of queue group %d with the standby's copy: %w", group, err)
+		}
+		if cut.OtherHistory || status.LostQueues > 0 {
+			return false, nil
+		}
+		lostRetained += status.LostRetained
+	}
+	return lostRetained == c.LostRetained, nil
+}
+
+// inspect takes the first two steps of a round, which sends nothing.
+func (s Server) inspect(ctx context.Context, group uint64, copied lineage.Point) (round.GroupStatus, round.Cut, error) {
+	capture, err := s.Groups.Start(ctx, group, math.MaxUint64) // no queue has changed after that index
+	if err != nil {
+		return round.GroupStatus{}, round.Cut{}, err
+	}
+	defer capture.Close()
+	status := capture.Started()
+	cut, err := capture.Cut(ctx, copied)
+	return status, cut, err
+}
