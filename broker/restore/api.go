@@ -90,7 +90,7 @@ type Status struct {
 	Name
 	State  State  `json:"state"`
 	Loaded uint64 `json:"loaded"` // number of messages loaded from the backup, across all attempts
-	// Reason explains why State is Occupied or Failed. If State is Complete, Reason is a warning.
+	// Reason explains why State is Occupied or Failed. If State is Complete or Empty, Reason is a warning.
 	Reason string `json:"reason,omitempty"`
 	// Copy is set for a stream that Service.Copy has loaded. State is then Complete.
 	Copy *CopyProgress `json:"copy,omitempty"`

@@ -78,7 +78,7 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 	}
 }
 
-func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queue, r *backup.Reader, appending bool) (Status, error) {
+func (s *Service) loadQueue(ctx context.Context, backupID uint64, section *backup.Queue, r *backup.Reader, appending bool) (Status, error) {
 	want := QueueOf(section)
 	want.Append = appending
 	q, err := s.findReplicated(want)
@@ -86,7 +86,8 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 		return Status{}, err
 	}
 	have, err := s.progress(ctx, q.ID)
-	status, first := statusOf(have, id, want), queue.Restore{Queue: q.ID, Backup: id, Next: s.nextSeq(want, have, id)}
+	id := s.recordedID(backupID, want, have)
+	status, first := s.status(have, backupID, want), queue.Restore{Queue: q.ID, Backup: id, Next: s.nextSeq(want, have, id)}
 	if have.Backup == id {
 		first.From = have.Loaded
 	}

@@ -61,7 +61,7 @@ func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 			return Status{State: Missing}, nil
 		default:
 			have, err := s.progress(ctx, q.ID)
-			return statusOf(have, r.Backup, want), err
+			return s.status(have, r.Backup, want), err
 		}
 	})
 	report.DefaultUser, report.DefaultVHost = s.DefaultUser, s.DefaultVHost
@@ -110,15 +110,15 @@ func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 		if err != nil {
 			return Status{}, err
 		}
-		if want.Paused && !want.Exchange && !want.Append { // pause first, because s.begin may complete the restore, and a retry after a failed pause would skip the queue
+		if want.Append {
+			return s.beginAppend(ctx, q.ID, r.Backup, want)
+		}
+		if want.Paused && !want.Exchange { // pause first, because s.begin may complete the restore, and a retry after a failed pause would skip the queue
 			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
 				return Status{}, err
 			}
 		}
 		first := queue.Restore{Queue: q.ID, Backup: r.Backup, Next: cmp.Or(want.NextSeq, want.SessionNextSeq), Last: want.Records() == 0}
-		if want.Append {
-			first.Next = 0
-		}
 		err = s.begin(ctx, first)
 		if errors.Is(err, leader.ErrRestoreRefused) && want.SessionNextSeq != 0 { // a session queue that has held messages refuses the backup's sequence numbers, so retry without them
 			first.Next = want.NextSeq
@@ -255,6 +255,9 @@ func statusOf(have leader.RestoreStatus, backup uint64, want Queue) Status {
 		return status
 	case have.Backup == backup:
 		return Status{State: Partial, Loaded: loaded}
+	case have.Backup != 0 && !have.Complete && want.Append:
+		return Status{State: Occupied, Reason: "has an unfinished restore of another backup (finish it by restoring that file again, " +
+			"or move the queue's messages elsewhere and delete the queue)"}
 	case have.Backup != 0 && !have.Complete:
 		return Status{State: Occupied, Reason: "has an unfinished restore of another backup"}
 	case want.Append:

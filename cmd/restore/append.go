@@ -75,6 +75,8 @@ func makeAppendPlan(saved export, queues []restore.Queue, c cluster) (p plan) {
 			}
 		case status.State != restore.Empty && status.State != restore.Partial:
 			p.conflicts = append(p.conflicts, fmt.Sprintf("%v %s", q.Name, status.Reason))
+		case status.Reason != "":
+			p.warnings = append(p.warnings, fmt.Sprintf("%v %s", q.Name, status.Reason))
 		}
 		p.queues = append(p.queues, q)
 	}

@@ -185,3 +185,51 @@ func TestAppendingDeclaresOnlyMissingQueues(t *testing.T) {
 		}
 	}
 }
+
+// unreplicatedNumbers returns a backup of a stream whose messages each fill a batch. The ID is that of a variant of the same fencing.
+func unreplicatedNumbers(t *testing.T, variant byte, numbers ...uint64) io.ReadSeeker {
+	var file bytes.Buffer
+	header := backup.Header{ID: [16]byte{3: 1, 4: variant}, Level: level.Fourth, Definitions: standby.MarkUnreplicated([]byte(backedUp))}
+	w, err := backup.NewWriterVersion(&file, header, backup.Version2)
+	must(t, err)
+	must(t, w.Write(&backup.Queue{VHost: "/", Name: "s", Kind: backup.KindStream, NextSeq: 200, Queued: uint64(len(numbers))}))
+	for _, seq := range numbers {
+		must(t, w.Write(&backup.Message{Message: queue.Message{Body: make([]byte, 256<<10), TTL: queue.NoTTL}, State: backup.Queued, Seq: seq}))
+	}
+	must(t, w.Close())
+	return bytes.NewReader(file.Bytes())
+}
+
+func TestAnAppendSkipsNothingIfTheUnreplicatedMessagesChange(t *testing.T) {
+	type attempt struct {
+		variant byte
+		numbers []uint64
+		budget  int // -1 does not interrupt the attempt
+	}
+	all, damaged := []uint64{1, 2, 3}, []uint64{2, 3}
+	for name, c := range map[string]struct {
+		attempts []attempt
+		appended uint64
+		warns    bool
+	}{
+		"a loaded message is dropped":     {[]attempt{{0, all, 2}, {0, damaged, -1}}, 1 + 2, true},
+		"dropped after a complete append": {[]attempt{{0, all, -1}, {0, damaged, -1}}, 3, false},
+		"another ID":                      {[]attempt{{0, all, 2}, {1, all, -1}}, 1 + 3, true},
+		"another ID after a complete one": {[]attempt{{0, all, -1}, {1, all, -1}}, 3 + 3, true},
+		"an interrupted replacement":      {[]attempt{{0, all, 2}, {1, all, 1}, {0, all, -1}}, 1 + 3, true},
+		"an ended append is no superset":  {[]attempt{{0, all, 3}, {1, all, 1}, {0, damaged, -1}}, 2 + 2, true},
+	} {
+		n, q := newLiveNode(t)
+		warned := false
+		opts := Options{Warn: func(text string) { warned = warned || strings.Contains(text, "twice") }, Progress: func(string, int64) {}}
+		for _, a := range c.attempts {
+			n.budget, warned = a.budget, false
+			if _, err := Run(t.Context(), n, unreplicatedNumbers(t, a.variant, a.numbers...), opts); (err == nil) != (a.budget == -1) {
+				t.Errorf("%s: %+v: got %v", name, a, err)
+			}
+		}
+		if q.Messages()-1 != c.appended || warned != c.warns {
+			t.Errorf("%s: appended %d messages, want %d; warned: %t", name, q.Messages()-1, c.appended, warned)
+		}
+	}
+}
