@@ -40,6 +40,10 @@ func (f *fakeStandby) Follow(ctx context.Context, r standby.FollowRequest, calle
 }
 
 func (f *fakeStandby) Forget(ctx context.Context) (standby.Status, error) { return f.Status(ctx) }
+func (f *fakeStandby) ForgetFormer(ctx context.Context) (standby.Status, error) {
+	return f.Status(ctx)
+}
+
 func (f *fakeStandby) AbortSwitchover(ctx context.Context) (standby.Status, error) {
 	return f.Status(ctx)
 }

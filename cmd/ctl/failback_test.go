@@ -89,3 +89,20 @@ func TestSwitchoverCanBeInterruptedAfterItsChecksHaveOutlastedTheTimeout(t *test
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestForgettingAFormerStandbyNeverEndsTheCurrentPair(t *testing.T) {
+	for status, want := range map[string]string{`{"role":"primary"}`: "", `{"role":"primary","former_standby_promoted":true}`: "former=true;"} {
+		deletions := make(chan string, 2)
+		node := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete {
+				deletions <- r.URL.RawQuery + ";"
+			}
+			_, _ = io.WriteString(w, status)
+		}))
+		r := run(t, node, "forget_standby", "--former")
+		deletions <- ""
+		if got := <-deletions; r.code != 0 || got != want {
+			t.Errorf("%s: %+v after the deletion %q", status, r, got)
+		}
+	}
+}

@@ -54,25 +54,33 @@ func standbyStatusCommand() *command {
 }
 
 func forgetStandbyCommand() *command {
-	var yes bool
+	var former, yes bool
 	return &command{
-		use: "forget_standby [--yes]", section: standbySection, tools: inCtl,
+		use: "forget_standby [--former] [--yes]", section: standbySection, tools: inCtl,
 		short: "Makes a primary forget its standby",
 		long: "Run it on the primary when the other cluster is gone for good. The primary then stops reporting a lag, " +
 			"and can get another standby. The other cluster keeps its data, and can no longer fence this one. " +
-			"If it is promoted nevertheless, doctor reports that. An old primary that returns after a forced promotion is still fenced.\n\n" +
+			"If it is promoted nevertheless, doctor reports that until you pass --former. An old primary that returns after a forced promotion is still fenced.\n\n" +
 			"To unblock publishers while the standby is unreachable, use suspend_max_lag instead.",
-		flags: func(f *pflag.FlagSet) { f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation") },
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&former, "former", false, "keep the current standby, and only stop reporting that a forgotten one was promoted")
+			f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+		},
 		run: func(c *call, _ []string) error {
 			s, err := standbyStatus(c.ctx, c)
 			if err != nil {
 				return err
 			}
-			outcome := "This cluster has no standby. Nothing was changed."
+			path, outcome := standbyPath, "This cluster has no standby. Nothing was changed."
 			if s.FormerStandbyPromoted {
 				outcome = "Forgot the promoted former standby. doctor no longer reports it."
 			}
-			if s.Role == rolePrimary { // in any other role, the node refuses or changes nothing
+			switch {
+			case former && !s.FormerStandbyPromoted: // release 0.4.0 would ignore the parameter, and forget the current standby
+				return printOutcome(c, s, "No former standby is reported as promoted. Nothing was changed.")
+			case former:
+				path += "?former=true"
+			case s.Role == rolePrimary: // in any other role, the node refuses or changes nothing
 				outcome = "Forgot " + peerOf(s) + ". This cluster now has no standby."
 				if s.State == standby.Diverged {
 					c.out.warn("keep the link's user and this cluster's addresses: " +
@@ -82,7 +90,7 @@ func forgetStandbyCommand() *command {
 					return err
 				}
 			}
-			if err := c.node.Request(c.ctx, http.MethodDelete, standbyPath, struct{}{}, &s); err != nil || c.dryRun {
+			if err := c.node.Request(c.ctx, http.MethodDelete, path, struct{}{}, &s); err != nil || c.dryRun {
 				return err
 			}
 			return printOutcome(c, s, outcome)

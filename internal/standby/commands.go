@@ -25,6 +25,8 @@ type Operator interface {
 	Follow(ctx context.Context, r FollowRequest, caller string) (Status, error)
 	// Forget serves DELETE /api/standby. It ends the pair on a primary.
 	Forget(ctx context.Context) (Status, error)
+	// ForgetFormer serves DELETE /api/standby?former=true. It clears Status.FormerStandbyPromoted, and keeps the current pair.
+	ForgetFormer(ctx context.Context) (Status, error)
 	// Switchover serves POST /api/standby/switchover on a standby. It returns when this cluster serves clients, or the attempt has ended.
 	Switchover(ctx context.Context, r SwitchoverRequest) (Status, error)
 	// AbortSwitchover serves DELETE /api/standby/switchover on a standby.

@@ -66,7 +66,7 @@ func Describe(s pair.State, now time.Time) Status {
 	if s.Role == pair.None {
 		return Status{
 			Role: "none", State: Unpaired, Serving: !s.Closed, PeerURLs: []string{}, LocalUsers: []string{},
-			FormerStandbyPromoted: s.Former.Promoted,
+			FormerStandbyPromoted: s.FormerPromoted(),
 		}
 	}
 	p := &s.Progress
@@ -75,7 +75,7 @@ func Describe(s pair.State, now time.Time) Status {
 		PeerName: s.Peer.Name, PeerURLs: append([]string{}, s.Peer.URLs...), PeerRole: "unknown",
 		LastError: lastError(&s), MaxLagSeconds: effectiveMaxLag(&s).Seconds(), LocalUsers: append([]string{}, s.LocalUsers...),
 	}
-	status.PublishersBlocked = BlocksPublishers(s, now)
+	status.PublishersBlocked, status.FormerStandbyPromoted = BlocksPublishers(s, now), s.FormerPromoted()
 	status.MaxLagSuspended, status.NeverServed = s.Role == pair.Primary && s.MaxLagSuspended, s.NeverServed()
 	at := s.Promotion.At
 	if s.Role == pair.Fenced {

@@ -14,7 +14,7 @@ type Forgotten struct {
 	Promotion  Promotion `json:"promotion"`
 }
 
-// Former describes the standby that an unpaired cluster has forgotten. It needs cluster level 6.
+// Former describes the standby that a primary has forgotten. It needs cluster level 6.
 //
 // That standby cannot fence the cluster. A promotion is the only way to put a forgotten standby to another use, and its data can be of any
 // age, so fencing would let a stale copy close the live cluster. The cluster only reports the promotion.
@@ -27,16 +27,21 @@ type Former struct {
 // NoteFormerPromotion records that the sender of r is the former standby and was promoted. It reports whether the state has changed.
 func (s *State) NoteFormerPromotion(r Report) bool {
 	f := &s.Former
-	if s.Role != None || f.Promoted || f.ID == "" || r.ID != f.ID || r.Role != Primary || r.Generation <= f.Generation {
+	if (s.Role != None && s.Role != Primary) || f.Promoted || f.ID == "" || r.ID != f.ID || r.Role != Primary || r.Generation <= f.Generation {
 		return false
 	}
 	f.Promoted = true
 	return true
 }
 
+// FormerPromoted reports whether this cluster and its former standby both accept clients.
+func (s *State) FormerPromoted() bool {
+	return s.Former.Promoted && (s.Role == None || s.Role == Primary)
+}
+
 // Forget ends the pair on a primary, and clears Former on an unpaired cluster. The epochs remain, because the queue groups have them.
 func (s *State) Forget() error {
-	var former Former
+	former := s.Former
 	switch {
 	case s.Role == Standby && !s.Progress.Copied():
 		return errors.New("only a primary can forget its peer, and this cluster is a standby without a recovery point; " +
@@ -48,7 +53,9 @@ func (s *State) Forget() error {
 		return errors.New("this cluster is still opening after a change of roles; try again in a few seconds")
 	case s.Diverged():
 		s.Forgotten = Forgotten{ID: s.ID, Generation: s.Generation, Shift: s.Shift, Epoch: s.Epoch, Promotion: s.Promotion}
-	default:
+	case s.Role == None:
+		former = Former{}
+	case !former.Promoted: // a promotion stays reported until the operator clears it
 		former = Former{ID: s.ID, Generation: s.Generation}
 	}
 	*s = State{Version: s.Version, Epoch: s.Epoch, ForcedEpoch: s.ForcedEpoch, CopyEpoch: s.CopyEpoch, Forgotten: s.Forgotten, Former: former}

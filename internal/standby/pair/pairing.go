@@ -67,6 +67,9 @@ func (s *State) Accept(o Offer, id string, hasQueues bool, now time.Time) error 
 		return fmt.Errorf("the user %q is one of the standby's local users, which are not copied, so it cannot be the user of the link; "+
 			"create a user with another name and the tag \"standby\" on the primary", o.User)
 	}
+	if o.NewCopy && o.Standby.ID == s.Former.ID {
+		s.Former = Former{}
+	}
 	if s.Role == None { // a later shift is taken from the standby's reports, because the copy that it offers may never begin
 		s.ID, s.Role, s.Generation, s.Odd, s.Shift = id, Primary, 1, true, -o.Standby.Shift
 	}

@@ -14,7 +14,7 @@ func explainPair(kind string) (severity, evidence, remedy string) {
 	}
 	return Critical, "Both clusters accept clients, and neither can fence the other.",
 		"Direct all clients to one cluster, and move the other's messages there, for example with a shovel. " +
-			"If the two are meant to be independent, run warrenctl forget_standby on both."
+			"If the two are meant to be independent, run warrenctl forget_standby --former here, and forget_standby on the other."
 }
 
 // explainStandby completes a finding about the pair. It leaves out the last error, which may name a queue that the user may not see.

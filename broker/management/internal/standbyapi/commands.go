@@ -34,7 +34,7 @@ func (s *Commands) Routes() []api.Route {
 			Body: "urls:array! user:string! password:string! ca_cert:string own_urls:array own_ca_cert:string " +
 				"allow_plaintext:boolean overwrite:boolean max_lag_seconds:number",
 		},
-		{Match: "DELETE /api/standby", Tag: admin, Handler: s.forget, Response: status},
+		{Match: "DELETE /api/standby", Tag: admin, Handler: s.forget, Query: "former", Response: status},
 		{
 			Match: "POST /api/standby/switchover", Tag: admin, Cost: api.Total, Handler: s.switchover, Response: status,
 			Body: "timeout_seconds:number dry_run:boolean force:boolean",
@@ -72,6 +72,13 @@ func (s *Commands) follow(w http.ResponseWriter, r *http.Request, _ api.Params) 
 }
 
 func (s *Commands) forget(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	if query := r.URL.Query(); query.Has("former") {
+		if query.Get("former") != "true" { // a mistyped value must not end the current pair
+			return api.BadRequest("the former parameter must be true, or be left out")
+		}
+		status, err := s.Operator.ForgetFormer(r.Context())
+		return s.finish(w, r, status, err, "standby.forgotten", "former", true)
+	}
 	status, err := s.Operator.Forget(r.Context())
 	return s.finish(w, r, status, err, "standby.forgotten")
 }

@@ -96,7 +96,7 @@ func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
 func (g *Gate) Health() health.Pair {
 	s, now := g.Store.Get(), g.Now()
 	p := health.Pair{Refusal: standby.Refusal(s), Blocking: standby.BlocksPublishers(s, now), Leftovers: len(g.Leftovers())}
-	p.FormerPromoted = s.Role == pair.None && s.Former.Promoted
+	p.FormerPromoted = s.FormerPromoted()
 	if s.Role == pair.Primary {
 		if p.Suspended = s.MaxLagSuspended; s.Peer.Role == pair.Standby && s.Peer.Generation == s.Generation {
 			p.Faults = s.Peer.Faults

@@ -47,6 +47,17 @@ func (r *Roles) Forget(ctx context.Context) (standby.Status, error) {
 	}))
 }
 
+// ForgetFormer implements standby.Operator.
+func (r *Roles) ForgetFormer(ctx context.Context) (standby.Status, error) {
+	return r.describe(r.update(ctx, func(s *pair.State) (bool, error) {
+		promoted := s.Former.Promoted
+		if promoted {
+			s.Former = pair.Former{}
+		}
+		return promoted, nil
+	}))
+}
+
 // Promote implements standby.Operator. Repeating it is harmless until the old primary follows.
 func (r *Roles) Promote(ctx context.Context, request standby.PromoteRequest) (standby.Status, error) {
 	if !request.Force {

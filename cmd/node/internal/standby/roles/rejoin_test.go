@@ -120,3 +120,17 @@ func TestThePrimaryLearnsOfItsStandbysFaults(t *testing.T) {
 		}
 	})
 }
+
+func TestForgettingAFormerStandbyKeepsThePair(t *testing.T) {
+	withLimitedPair(t, func(t *testing.T, a, _ *site) {
+		s := a.Get()
+		s.Former = pair.Former{ID: "earlier", Promoted: true}
+		if s, err := a.Set(t.Context(), s); err != nil || !standby.Describe(s, time.Now()).FormerStandbyPromoted {
+			t.Errorf("got %+v, %v", s, err)
+		}
+		status := a.must(t, func() (standby.Status, error) { return a.ForgetFormer(t.Context()) })
+		if status.FormerStandbyPromoted || status.State != standby.Following {
+			t.Errorf("got %+v", status)
+		}
+	})
+}
