@@ -115,7 +115,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // Operator returns the handler for the control socket. Its requests need no credentials and have full access.
 func (s *Server) Operator() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), &api.Caller{From: "control socket", Operator: true})))
+		caller := &api.Caller{From: "control socket", Operator: true}
+		if actor := standby.ActorOf(r.Context()); actor.User != "" {
+			caller.OnBehalfOf, caller.From = actor.User, actor.From
+		}
+		s.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), caller)))
 	})
 }
 

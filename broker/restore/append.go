@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -75,4 +76,17 @@ func (s *Service) beginAppend(ctx context.Context, target queue.ID, backup uint6
 		return Status{State: Complete}, nil
 	}
 	return Status{State: Partial}, nil
+}
+
+// canAppend reports whether a record may be part of an append. The others could make the cluster's clients skip or drop messages.
+func canAppend(record backup.Record) bool {
+	switch record := record.(type) {
+	case *backup.Checkpoint:
+		return false
+	case *backup.Queue:
+		return record.DeduplicationRecords == 0
+	case *backup.Session:
+		return record.Exchanges == nil
+	}
+	return true
 }

@@ -55,6 +55,10 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 	}()
 	for {
 		record, err := r.Next()
+		if appending && !canAppend(record) {
+			return report, fmt.Errorf("%w: a backup of unreplicated messages cannot have checkpoints, stored offsets, deduplication state "+
+				"or unfinished MQTT handshakes", ErrInvalid)
+		}
 		switch record := record.(type) {
 		case *backup.Queue:
 			status, loadErr := s.loadQueue(ctx, IDOf(&header), record, r, appending)

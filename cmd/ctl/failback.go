@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -12,25 +13,29 @@ import (
 )
 
 func failbackCommand() *command {
-	var acceptLoss, yes bool
+	var request standby.FailbackRequest
+	var yes bool
 	return &command{
-		use: "failback [--accept-loss] [--yes]", section: standbySection, tools: inCtl, defaultTimeout: year,
+		use: "failback [--accept-loss] [--accept-duplicates] [--yes]", section: standbySection, tools: inCtl, defaultTimeout: year,
 		short: "Brings this fenced cluster's unreplicated messages to the new primary, and makes this cluster its standby",
 		long: "Run it on the old primary after a forced promotion. The messages that were never copied are appended to the new primary's " +
 			"queues, and flagged as redelivered. Only when the new primary has confirmed all of them does a new copy replace this cluster's data. " +
 			"If the command is interrupted, run it again. It continues where it stopped.\n\n" +
 			"The command lists the definitions, users and permissions that differ between the clusters. The new primary keeps its own. " +
-			"It is refused (exit code 69) if the messages would exceed a length limit or a quota on the new primary. " +
+			"It is refused (exit code 69) if the messages would exceed a length limit or a quota on the new primary, " +
+			"or if a retained MQTT message or a non-durable queue cannot be brought over. " +
+			"It is also refused if the new primary cannot tell which messages it has, for example because both clusters were promoted. " +
 			"On a terminal, it asks for confirmation. --dry-run shows what it would do, and stops there.",
 		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&acceptLoss, "accept-loss", false, "proceed although the new primary would drop messages or refuse publishers")
+			f.BoolVar(&request.AcceptLoss, "accept-loss", false, "proceed although messages would be lost, or the new primary would refuse publishers")
+			f.BoolVar(&request.AcceptDuplicates, "accept-duplicates", false, "append whole queues if the new primary cannot tell which messages it has")
 			f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 		},
-		run: func(c *call, _ []string) error { return failback(c, acceptLoss, yes) },
+		run: func(c *call, _ []string) error { return failback(c, request, yes) },
 	}
 }
 
-func failback(c *call, acceptLoss, yes bool) error {
+func failback(c *call, request standby.FailbackRequest, yes bool) error {
 	c.node.Dry = nil // the preview is a POST request, and a dry run sends no other
 	preview, err := requestFailback(c, standby.FailbackRequest{DryRun: true})
 	if err != nil {
@@ -43,9 +48,7 @@ func failback(c *call, acceptLoss, yes bool) error {
 	for _, text := range preview.Warnings {
 		warn(text)
 	}
-	if len(preview.Losses) > 0 && !acceptLoss {
-		text := "The fail-back would lose messages or refuse publishers, so nothing was changed." + bullets(preview.Losses) +
-			"\nConsume messages or raise the limits on the new primary, or pass --accept-loss."
+	if text := missingConsent(preview, request); text != "" {
 		if c.dryRun {
 			text = plan + describeDifferences(preview.Differences) + "\n" + text
 		}
@@ -53,6 +56,9 @@ func failback(c *call, acceptLoss, yes bool) error {
 	}
 	for _, text := range preview.Losses {
 		warn(text)
+	}
+	if preview.WholeQueues {
+		warn("the new primary cannot tell which messages it has, so whole queues are appended, and streams have no flag for the duplicates")
 	}
 	if c.dryRun {
 		return printFailback(c, preview, plan+describeDifferences(preview.Differences))
@@ -64,7 +70,7 @@ func failback(c *call, acceptLoss, yes bool) error {
 		}
 	}
 	c.out.banner("Failing back ...")
-	done, err := requestFailback(c, standby.FailbackRequest{AcceptLoss: acceptLoss})
+	done, err := requestFailback(c, request)
 	if _, responded := errors.AsType[*control.Refusal](err); err != nil && !responded {
 		// The node may have finished, and then the next run has no differences to show.
 		text := fmt.Sprintf("The fail-back was interrupted: %v. Run the command again to continue.", err) + describeDifferences(preview.Differences)
@@ -77,6 +83,19 @@ func failback(c *call, acceptLoss, yes bool) error {
 	}
 	return printFailback(c, done, "Brought "+describeFailback(done)+"."+describeDifferences(done.Differences)+
 		"\nThis cluster is now the standby. When standby_status shows the state following, switchover makes it the primary again.")
+}
+
+// missingConsent returns the reason why the previewed fail-back needs another flag, or "".
+func missingConsent(preview standby.Failback, request standby.FailbackRequest) string {
+	var reasons []string
+	if len(preview.Losses) > 0 && !request.AcceptLoss {
+		reasons = append(reasons, "The fail-back would lose messages or refuse publishers, so nothing was changed."+bullets(preview.Losses)+
+			"\n"+standby.FailbackLossRemedy+".")
+	}
+	if preview.WholeQueues && !request.AcceptDuplicates {
+		reasons = append(reasons, "The fail-back would duplicate messages, so nothing was changed. "+standby.WholeQueuesRefusal+".")
+	}
+	return strings.Join(reasons, "\n")
 }
 
 func requestFailback(c *call, request standby.FailbackRequest) (report standby.Failback, err error) {

@@ -16,6 +16,7 @@ func TestFailbackPreviewsBeforeItChangesAnything(t *testing.T) {
 		post    = "POST /api/standby/failback"
 		plain   = `{"status":{"role":"fenced"},"queues":1,"messages":3,"differences":["user \"eve\" exists only on the new primary"]}`
 		evicts  = `{"status":{"role":"fenced"},"losses":["prices would drop"]}`
+		whole   = `{"status":{"role":"fenced"},"whole_queues":true}`
 		already = `{"status":{"role":"standby"}}`
 	)
 	for _, c := range []struct {
@@ -28,6 +29,9 @@ func TestFailbackPreviewsBeforeItChangesAnything(t *testing.T) {
 		{"--dry-run", evicts, "", exitUnavailable, "prices would drop"},
 		{"--yes", evicts, "", exitUnavailable, "--accept-loss"},
 		{"--accept-loss", evicts, `{"accept_loss":true}`, 0, "Warning: prices would drop"},
+		{"--dry-run", whole, "", exitUnavailable, "--accept-duplicates"},
+		{"--yes --accept-loss", whole, "", exitUnavailable, "--accept-duplicates"},
+		{"--accept-duplicates", whole, `{"accept_duplicates":true}`, 0, "Warning: the new primary cannot tell"},
 		{"", already, "", 0, "already the standby"},
 		{"", `404 {"reason":"Not Found"}`, "", exitUnavailable, "backup --unreplicated"},
 	} {

@@ -32,7 +32,7 @@ func restoreCommand() *command {
 			"If a restore is interrupted, run the same command again without --overwrite. It continues where it stopped. " +
 			"Shovels and federation upstreams are restored as paused.\n\n" + objectHelp + "\n\n" +
 			"The messages of a file from backup --unreplicated are appended to their queues and streams, which may be in use. " +
-			"Only missing queues and MQTT subscriptions are declared, and --overwrite is refused. " +
+			"Only missing queues, their virtual hosts and MQTT subscriptions are declared, and --overwrite is refused. " +
 			"If the messages would exceed a length limit or a quota, the command needs --accept-loss.",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&opts.Queue, "queue", "", "restore only this queue, with its bindings and the definitions that it needs")
@@ -174,10 +174,11 @@ func restoreRefusal(err error, overwrite bool) error {
 		}
 	}
 	if loss, ok := errors.AsType[*restore.LossError](err); ok {
-		const message = "The cluster would drop restored messages, so nothing was changed."
+		const message = "The cluster would drop messages or refuse publishers, so nothing was changed."
 		return &failure{
 			code: exitSoftware,
-			text: message + bullets(loss.Losses) + "\nRelax the policy, or restore or declare the dead-letter route first. Pass --accept-loss to restore anyway.",
+			text: message + bullets(loss.Losses) + "\nRaise the limit or the quota, consume messages to make room, " +
+				"or restore or declare the dead-letter route first. Pass --accept-loss to restore anyway.",
 			json: map[string]any{"result": "error", "message": message, "conflicts": loss.Losses},
 		}
 	}

@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/failback"
@@ -75,7 +77,24 @@ func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Cont
 
 // failbackHandler returns the handler of standby.CallFailback.
 func (b *builder) failbackHandler() roles.Handler {
-	return failback.Server{Store: b.cluster.Meta.Pair(), API: http.HandlerFunc(b.serveAsOperator)}.Serve
+	return failback.Server{
+		Store: b.cluster.Meta.Pair(), API: http.HandlerFunc(b.serveAsOperator),
+		Exists: func(vhost, name string) (exists bool) {
+			b.cluster.Meta.View(func(t *topology.Topology) {
+				exists = t.VHost(vhost) != nil && (name == "" || t.Queue(vhost, name) != nil)
+			})
+			return exists
+		},
+		Retained: func(ctx context.Context, vhost, topic string) (*mqttstate.Retained, error) {
+			for m, err := range mqttstate.AllRetained(ctx, b.retained, vhost, topic, b.clock.Now) {
+				if errors.Is(err, mqttstate.ErrNoVHost) {
+					break
+				}
+				return m, err
+			}
+			return nil, nil
+		},
+	}.Serve
 }
 
 // standbyOperator implements standby.Operator.
@@ -88,6 +107,7 @@ type standbyOperator struct {
 func (b *builder) newStandbyOperator(caller failback.Caller, cluster pairedCluster) standbyOperator {
 	return standbyOperator{b.roles, &failback.Command{
 		Store: b.cluster.Meta.Pair(), Roles: b.roles, Caller: caller, API: http.HandlerFunc(b.serveAsOperator), Logger: b.cfg.Logger,
+		Memory:     b.memory.Budget,
 		NonDurable: func(ctx context.Context) uint64 { return cluster.nonDurable(ctx).Messages },
 	}}
 }

@@ -16,6 +16,10 @@ import (
 // ErrCannotAppend means that the options or the cluster's queues do not permit the restore of a backup of unreplicated messages.
 var ErrCannotAppend = errors.New("the backup has only unreplicated messages, which must be appended to their queues")
 
+// maxAppendImportBytes limits one import before an append, because a fail-back's new primary inspects it in memory. Such a plan lists
+// each object after those that it needs.
+const maxAppendImportBytes = 512 << 10
+
 // planAppend completes the result of makeAppendPlan with what depends on the cluster's pair and its MQTT sessions.
 func (r *run) planAppend(ctx context.Context, saved export, c cluster) (plan, error) {
 	p := makeAppendPlan(saved, r.queues, c)
@@ -27,12 +31,26 @@ func (r *run) planAppend(ctx context.Context, saved export, c cluster) (plan, er
 		return p, err
 	}
 	p.after = newModel(c.definitions, p.definitions)
+	p.warnOfExpiringQueues()
 	r.result.Differences = differences(saved, c.export, p.definitions, pair.LocalUsers)
 	if n := r.unflagged(); n > 0 {
 		p.warnings = append(p.warnings, fmt.Sprintf("%d message(s) may be duplicates without the redelivered flag, "+
 			"because they are in streams, scheduled, delayed or waiting to be dead-lettered", n))
 	}
 	return p, p.checkLimits(c)
+}
+
+// warnOfExpiringQueues warns about the queues that can be deleted with their messages before the append has ended.
+func (p *plan) warnOfExpiringQueues() {
+	for _, q := range p.queues {
+		if q.Exchange {
+			continue
+		}
+		if expires := p.after.settings(q.Name).Expires; expires.Set && expires.N < lossHorizon.Milliseconds() {
+			p.warnings = append(p.warnings, fmt.Sprintf("%v expires with its messages if it is unused for %d ms, which can happen before the "+
+				"restore has ended; start its consumers first", q.Name, expires.N))
+		}
+	}
 }
 
 // unflagged counts the selected messages that cannot have the redelivered flag.
@@ -88,6 +106,9 @@ func makeAppendPlan(saved export, queues []restore.Queue, c cluster) (p plan) {
 	for _, d := range saved.definitions {
 		if name, named := d.name(); (named && missing[name]) || (d.list == "vhosts" && vhosts[d.vhost()]) {
 			p.definitions = append(p.definitions, d)
+		}
+		if d.list == "vhosts" && vhosts[d.vhost()] {
+			p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist, so the restore creates it, without permissions and policies", d))
 		}
 	}
 	p.risks = findRisks(&p, saved, c.export)

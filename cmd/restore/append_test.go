@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -230,6 +231,28 @@ func TestAnAppendSkipsNothingIfTheUnreplicatedMessagesChange(t *testing.T) {
 		}
 		if q.Messages()-1 != c.appended || warned != c.warns {
 			t.Errorf("%s: appended %d messages, want %d; warned: %t", name, q.Messages()-1, c.appended, warned)
+		}
+	}
+}
+
+func TestAnAppendCannotChangeOffsetsOrCheckpoints(t *testing.T) {
+	for _, records := range [][]backup.Record{
+		{&backup.Checkpoint{Key: workerstate.Key{VHost: "/", Name: "shovel", Kind: workerstate.Shovel}}},
+		{
+			&backup.Queue{VHost: "/", Name: "s", Kind: backup.KindStream, NextSeq: 1, DeduplicationRecords: 1},
+			&backup.Tracking{Offsets: []queue.NamedValue{{Name: "c"}}},
+		},
+	} {
+		var file bytes.Buffer
+		w, err := backup.NewWriterVersion(&file, backup.Header{Definitions: standby.MarkUnreplicated([]byte("{}"))}, backup.Version2)
+		must(t, err)
+		for _, record := range records {
+			must(t, w.Write(record))
+		}
+		must(t, w.Close())
+		n, _ := newLiveNode(t)
+		if _, err := n.Exchange(t.Context(), http.MethodPost, "messages", nil, &file); !errors.Is(err, restore.ErrInvalid) {
+			t.Errorf("%T: got %v", records[0], err)
 		}
 	}
 }

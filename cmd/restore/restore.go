@@ -75,7 +75,7 @@ type Result struct {
 	Appended bool `json:"appended,omitempty"`
 	// Differences lists the definitions that differ between such a backup and the cluster, which keeps its own.
 	Differences []string `json:"differences,omitempty"`
-	// Losses lists what AcceptLoss has permitted. Each entry is also a warning.
+	// Losses lists what AcceptLoss has permitted, and the queues that were deleted during an append. Each entry is also a warning.
 	Losses []string `json:"losses,omitempty"`
 }
 
@@ -303,7 +303,10 @@ func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 	}
 	for _, q := range report.Queues {
 		if before[q.Name].State == restore.Complete && q.State != restore.Complete {
-			r.Warn(fmt.Sprintf("%v was deleted after it was restored, for example because it expired (x-expires); restore it again if you need its messages", q.Name))
+			text := fmt.Sprintf("%v was deleted after it was restored, for example because it expired (x-expires); restore it again if you need its messages", q.Name)
+			if r.Warn(text); r.result.Appended {
+				r.result.Losses = append(r.result.Losses, text)
+			}
 		}
 	}
 	return nil
@@ -353,6 +356,12 @@ func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	file, err := encodeDefinitions(list)
 	if err != nil {
 		return err
+	}
+	if half := len(list) / 2; r.result.Appended && len(file) > maxAppendImportBytes && half > 0 {
+		if err := r.importDefinitions(ctx, list[:half]); err != nil {
+			return err
+		}
+		return r.importDefinitions(ctx, list[half:])
 	}
 	header := http.Header{"Content-Type": {"application/json"}, "Prefer": {"return=representation"}}
 	response, err := r.node.Exchange(ctx, http.MethodPost, control.Path("definitions")+"?links=paused&server_named=true", header, bytes.NewReader(file))

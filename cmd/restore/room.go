@@ -39,10 +39,11 @@ func (r *run) checkRoom(ctx context.Context, p *plan) (losses []string, err erro
 	if err := r.reread(ctx, func(file io.Reader) error { return a.measure(file, p, r.status, time.Now()) }); err != nil {
 		return nil, err
 	}
+	sizes := queueSizes{get: r.get, listed: make(map[string]bool), known: make(map[restore.Name]amount)}
 	for _, name := range slices.SortedFunc(maps.Keys(a.queues), func(a, b restore.Name) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name))
 	}) {
-		loss, err := r.checkLength(ctx, name, p.after.settings(name), a.queues[name])
+		loss, err := r.checkLength(ctx, &sizes, name, p.after.settings(name), a.queues[name])
 		if err != nil {
 			return nil, err
 		}
@@ -131,23 +132,16 @@ func hasExpired(m *backup.Message, s queue.Settings, now time.Time) bool {
 
 // checkLength describes how a queue would react to the added messages, or returns "" if it has room for them. Unacknowledged messages
 // count, because they can be requeued.
-func (r *run) checkLength(ctx context.Context, name restore.Name, s queue.Settings, added amount) (string, error) {
+func (r *run) checkLength(ctx context.Context, sizes *queueSizes, name restore.Name, s queue.Settings, added amount) (string, error) {
 	if added.messages == 0 || !(s.MaxLength.Set || s.MaxLengthBytes.Set) {
 		return "", nil
 	}
 	var has amount
 	if r.status[name].State != restore.Missing {
-		var q struct {
-			Messages *int64
-			Bytes    *int64 `json:"message_bytes"`
+		var err error
+		if has, err = sizes.of(ctx, name); err != nil {
+			return "", err
 		}
-		if err := r.get(ctx, control.Path("queues", name.VHost, name.Name)+"?columns=messages,message_bytes", &q); err != nil {
-			return "", fmt.Errorf("read the length of %v: %w", name, err)
-		}
-		if q.Messages == nil || q.Bytes == nil {
-			return "", fmt.Errorf("the length of %v is unknown, because its leader does not respond; try again later", name)
-		}
-		has = amount{*q.Messages, *q.Bytes}
 	}
 	effect := "would drop or dead-letter its oldest messages"
 	if s.Stream {

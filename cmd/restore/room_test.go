@@ -40,7 +40,8 @@ func (n fullNode) Exchange(_ context.Context, method, path string, _ http.Header
 		}
 		return json.Marshal(report)
 	}
-	for _, answers := range []map[string]string{n.answers, {"/api/standby": "{}", "/api/queues/": `{"messages":5,"message_bytes":50}`}} {
+	const listing = `[{"vhost":"/","name":"q","messages":5,"message_bytes":50},{"vhost":"/","name":"dead","messages":5,"message_bytes":50}]`
+	for _, answers := range []map[string]string{n.answers, {"/api/standby": "{}", "/api/queues/%2F?": listing}} {
 		for prefix, text := range answers {
 			if strings.HasPrefix(path, prefix) {
 				return []byte(text), nil
@@ -88,7 +89,6 @@ func TestAppendingNeedsRoom(t *testing.T) {
 		{path: "/api/vhost-limits", answer: `[{"vhost":"/",` + quota, want: `virtual host "/" would be blocked`},
 		{path: "/api/user-limits", answer: `[{"user":"u",` + quota, want: `user "u" would be blocked`},
 		{path: "/api/user-limits", answer: `[{"user":"other",` + quota},
-		{arguments: `"x-max-length":9`, path: "/api/queues/", answer: `{}`, want: "is unknown"},
 	} {
 		definitions := `{"queues":[{"vhost":"/","name":"q","arguments":{` + c.arguments + `}},` +
 			`{"vhost":"/","name":"dead","arguments":{"x-max-length":8}}]}`
@@ -134,5 +134,62 @@ func TestSubscriptionsReturnUnlessTheClientHasReconnected(t *testing.T) {
 		if len(p.definitions) != want || (want > 0 && p.definitions[0].text("routing_key") != "b") {
 			t.Errorf("%s: the plan adds %v", sessions, p.definitions)
 		}
+	}
+}
+
+func TestQueueSizesAreListedOncePerVirtualHost(t *testing.T) {
+	var paths []string
+	sizes := queueSizes{listed: make(map[string]bool), known: make(map[restore.Name]amount)}
+	sizes.get = func(_ context.Context, path string, into any) error {
+		if paths = append(paths, strings.TrimSuffix(path, sizeColumns)); len(paths) > 1 {
+			return nil
+		}
+		return json.Unmarshal([]byte(`[{"vhost":"v","name":"a","messages":1,"message_bytes":2},
+			{"vhost":"v","name":"b","messages":1,"message_bytes":2},{"vhost":"v","name":"down"}]`), into)
+	}
+	for _, name := range []string{"a", "b"} {
+		if got, err := sizes.of(t.Context(), restore.Name{VHost: "v", Name: name}); err != nil || got != (amount{1, 2}) {
+			t.Errorf("%s: got %v, %v", name, got, err)
+		}
+	}
+	_, err := sizes.of(t.Context(), restore.Name{VHost: "v", Name: "down"})
+	if err == nil || !strings.Contains(err.Error(), "is unknown") || !slices.Equal(paths, []string{"/api/queues/v", "/api/queues/v/down"}) {
+		t.Errorf("got %v after the requests %q", err, paths)
+	}
+}
+
+// importNode records the imports.
+type importNode struct{ files *[]string }
+
+func (n importNode) Exchange(_ context.Context, _, _ string, _ http.Header, body io.Reader) ([]byte, error) {
+	file, err := io.ReadAll(body)
+	*n.files = append(*n.files, string(file))
+	return []byte("{}"), err
+}
+
+func TestAnAppendImportsItsDefinitionsInBatches(t *testing.T) {
+	list := []definition{{"vhosts", map[string]any{"name": "v"}}}
+	for range 5 {
+		list = append(list, definition{"queues", map[string]any{"vhost": "v", "name": strings.Repeat("q", maxAppendImportBytes/3)}})
+	}
+	var files []string
+	r := &run{node: importNode{&files}, result: Result{Appended: true}}
+	must(t, r.importDefinitions(t.Context(), list))
+	tooLarge := slices.ContainsFunc(files, func(file string) bool { return len(file) > maxAppendImportBytes })
+	if tooLarge || !strings.Contains(files[0], "vhosts") || r.result.Definitions != len(list) {
+		t.Errorf("%d imports of %d definitions; too large: %t", len(files), r.result.Definitions, tooLarge)
+	}
+}
+
+func TestThePreviewOfAnAppendNamesExpiringQueuesAndMissingVirtualHosts(t *testing.T) {
+	const definitions = `{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","arguments":{"x-expires":1000}}]}`
+	saved, err := parseExport([]byte(definitions))
+	must(t, err)
+	q := restore.Name{VHost: "/", Name: "q"}
+	r := &run{node: fullNode{}, queues: []restore.Queue{{Name: q}}, summary: &backup.Summary{}}
+	p, err := r.planAppend(t.Context(), saved, cluster{queues: map[restore.Name]restore.Status{q: {State: restore.Missing}}})
+	must(t, err)
+	if got := strings.Join(p.warnings, "\n"); !strings.Contains(got, "unused for 1000 ms") || !strings.Contains(got, "the restore creates it") {
+		t.Errorf("the warnings are:\n%s", got)
 	}
 }

@@ -6,6 +6,15 @@ import "errors"
 const ManualFailback = "run backup --unreplicated on the fenced cluster, restore that file on the new primary, " +
 	"and then run follow --overwrite on the fenced cluster"
 
+// WholeQueuesRefusal explains Failback.WholeQueues.
+const WholeQueuesRefusal = "The new primary cannot tell which of this cluster's messages it has, so whole queues would be appended. " +
+	"That repeats every message that it has or had, and streams have no flag for that. Use --accept-duplicates to append them, " +
+	"or back up this cluster and run follow --overwrite"
+
+// FailbackLossRemedy says what to do about Failback.Losses.
+const FailbackLossRemedy = "If a limit or a quota on the new primary is the cause, consume messages or raise it. " +
+	"To give up the messages, use --accept-loss"
+
 // ErrUnknownCall means that the peer runs a release without the requested call.
 var ErrUnknownCall = errors.New("the other cluster runs an older release")
 
@@ -13,6 +22,8 @@ var ErrUnknownCall = errors.New("the other cluster runs an older release")
 type FailbackRequest struct {
 	DryRun     bool `json:"dry_run,omitempty"`     // only report what would happen
 	AcceptLoss bool `json:"accept_loss,omitempty"` // proceed although Failback.Losses is not empty
+
+	AcceptDuplicates bool `json:"accept_duplicates,omitempty"` // proceed although Failback.WholeQueues is set
 }
 
 // Failback is the response of POST /api/standby/failback. The counts include the work of earlier attempts.
@@ -23,6 +34,8 @@ type Failback struct {
 	Messages        uint64 `json:"messages"`
 	BodyBytes       uint64 `json:"body_bytes"`
 	AlreadyComplete int    `json:"already_complete"` // the queues that an earlier attempt has finished
+	// WholeQueues is set if the new primary cannot tell which messages it has, so that all of them are appended.
+	WholeQueues bool `json:"whole_queues,omitempty"`
 
 	// Losses says where messages are dropped or publishers are refused. Differences lists the definitions, users and permissions that
 	// differ between the clusters. The new primary's versions stay.

@@ -101,19 +101,71 @@ func TestAnInterruptedFailbackNeitherLosesNorRepeats(t *testing.T) {
 	})
 }
 
+// reopenEast cuts the link during a switchover, and reopens the primary by force.
+func (p pairTest) reopenEast() (heal func()) {
+	ended := make(chan error, 1)
+	go func() {
+		_, _, err := p.west.site.Call(p.Context(), 0, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{TimeoutSeconds: 3})
+		ended <- err
+	}()
+	for p.status(p.east).Serving {
+		time.Sleep(10 * time.Millisecond)
+	}
+	heal = p.cutLink()
+	p.Log("the switchover has ended:", <-ended)
+	p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
+	return heal
+}
+
+func TestFailbackSavesAStandbyWhosePrimaryHasLostMessages(t *testing.T) {
+	withRegions(t, 1, func(p pairTest) {
+		lost := p.east.Machines[2]
+		p.east.Publisher("client", lost).fillQueue("single", wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)}, "1", "2")
+		group := groupOf(lost, "single").ID
+		p.follow()
+		heal := p.reopenEast()
+		lost.Crash()
+		time.Sleep(30 * time.Second)
+		p.expectStatus(p.east, http.MethodPost, fmt.Sprint("/api/warren/recovery/", group), nil, http.StatusOK)
+		heal()
+		p.check(p.west.site.AwaitRole(p.Context(), "fenced"))
+		p.expectRefusal(p.west, "whole queues", http.MethodPost, failbackPath, standby.FailbackRequest{}, "--accept-duplicates")
+		p.requestFailback(p.west, standby.FailbackRequest{AcceptDuplicates: true})
+		p.expectQueue(p.east, "single", "1 2")
+	})
+}
+
+func TestFailbackNamesALostRetainedMessageAndAuditsTheLinksUser(t *testing.T) {
+	withStandby(t, func(p pairTest, s *Script) {
+		retain := func(c region, payload string, topics ...string) {
+			device := connectMQTT(p.T, c.Cluster, 0, mc.Persistent("device"), "CONNACK")
+			for _, topic := range topics {
+				device.exchange(retainedPublish(topic, payload), "PUBACK #1 0x10")
+			}
+			device.Close()
+		}
+		retain(p.east, "copied", "equal", "by-east", "by-west")
+		p.catchUp()
+		heal := p.splitBrain(s)
+		retain(p.east, "east", "by-east", "new")
+		retain(p.west, "west", "by-west")
+		heal()
+		p.check(p.east.site.AwaitRole(p.Context(), "fenced"))
+		if losses := p.requestFailback(p.east, standby.FailbackRequest{DryRun: true}).Losses; len(losses) != 1 {
+			p.Errorf("the preview has the losses %q", losses)
+		}
+		p.expectRefusal(p.east, "a retained message", http.MethodPost, failbackPath, standby.FailbackRequest{}, "by-east")
+		p.requestFailback(p.east, standby.FailbackRequest{AcceptLoss: true})
+		audit := p.expectStatus(p.west, http.MethodGet, "/api/warren/audit", nil, http.StatusOK)
+		if !strings.Contains(audit, "restore.load") || strings.Contains(audit, "control socket") {
+			p.Errorf("the audit log is %s", audit)
+		}
+	})
+}
+
 func TestAStandbyThatNeverServedFailsBackWithNothing(t *testing.T) {
 	withStandby(t, func(p pairTest, _ *Script) {
-		ended := make(chan error, 1)
-		go func() {
-			_, _, err := p.west.site.Call(p.Context(), 0, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{TimeoutSeconds: 3})
-			ended <- err
-		}()
-		for p.status(p.east).Serving {
-			time.Sleep(10 * time.Millisecond)
-		}
-		heal := p.cutLink()
-		p.Log("the switchover has ended:", <-ended)
-		p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
+		heal := p.reopenEast()
 		p.east.client().Must(&wire.QueueDelete{Queue: "orders"})
 		heal()
 		p.check(p.west.site.AwaitRole(p.Context(), "fenced"))

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -31,6 +32,8 @@ type Caller struct {
 	Tags     []string
 	// Operator grants full access. It is set for the control socket, which is protected by file permissions.
 	Operator bool
+	// OnBehalfOf, with Operator, is the user whose request has caused this one. Only the audit log and events use it.
+	OnBehalfOf string
 	// configured is set if the change comes from the node's own configuration. It implies Operator.
 	configured bool
 	// Watching marks the internal requests by which an event stream polls the API. They are not counted as logins or logged if denied.
@@ -48,7 +51,7 @@ type callerKey struct{}
 func WithCaller(ctx context.Context, c *Caller) context.Context {
 	actor := c.User()
 	if c.Operator && !c.configured {
-		actor = events.CLI
+		actor = cmp.Or(c.OnBehalfOf, events.CLI)
 	}
 	return context.WithValue(events.WithActor(ctx, actor), callerKey{}, c)
 }
@@ -68,7 +71,7 @@ func (c *Caller) Name() string {
 	case c.configured:
 		return "configuration"
 	case c.Operator:
-		return "local"
+		return cmp.Or(c.OnBehalfOf, "local")
 	case c.Identity == nil:
 		return ""
 	}

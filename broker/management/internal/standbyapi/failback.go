@@ -1,18 +1,25 @@
 package standbyapi
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
+// withActor attributes the requests that a fail-back makes with full access to the caller.
+func withActor(ctx context.Context) context.Context {
+	c := api.CallerOf(ctx)
+	return standby.WithActor(ctx, standby.Actor{User: c.User(), From: c.From})
+}
+
 func (s *Commands) failback(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	var request standby.FailbackRequest
 	if err := parse(r, &request); err != nil {
 		return err
 	}
-	report, err := s.Operator.Failback(api.LiftLimits(w, r), request, api.CallerOf(r.Context()).User())
+	report, err := s.Operator.Failback(withActor(api.LiftLimits(w, r)), request, api.CallerOf(r.Context()).User())
 	switch {
 	case request.DryRun && err != nil:
 		return toHTTP(err)

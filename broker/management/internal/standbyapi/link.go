@@ -45,7 +45,7 @@ func serve(link standby.Link, name string, w http.ResponseWriter, r *http.Reques
 	if name == standby.CallFailback { // it uploads messages, which can take any time
 		request = transfer.IdleLimited(r.Body, out.control)
 	}
-	err := link.Serve(r.Context(), name, request, out)
+	err := link.Serve(withActor(r.Context()), name, request, out)
 	out.setDeadline(time.Now().Add(writeTimeout))
 	if err != nil {
 		return toHTTP(err)

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+
+	"github.com/warrenmq/warren/internal/standby"
 )
 
-// serveLocal runs a request against this node's HTTP API.
+// serveLocal runs a request against this node's HTTP API. It keeps only the actor of ctx, which has the caller and the time limit of another
+// request.
 func serveLocal(ctx context.Context, api http.Handler, e envelope, body io.Reader, w *responseWriter) error {
-	inner, cancel := context.WithCancel(context.Background()) // ctx has the caller and the time limit of another request
+	inner, cancel := context.WithCancel(standby.WithActor(context.Background(), standby.ActorOf(ctx)))
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
 	r, err := http.NewRequestWithContext(inner, e.Method, e.Path, body)

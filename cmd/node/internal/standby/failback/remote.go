@@ -9,16 +9,21 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
 
 const (
 	maxLineBytes = 128 << 10 // of an envelope or a reply, which can have a CA certificate
-	maxJSONBytes = 1 << 30   // of any other JSON text, the largest of which is the export of all definitions
+	// maxResponseBytes limits the body of a response. The largest is the export of all definitions.
+	maxResponseBytes = 256 << 20
+	// parsedFactor is about how much memory cmd/restore needs for each byte of an export.
+	parsedFactor = 12
 )
 
 // The request and the response of standby.CallFailback are each a line of JSON, followed by the body of an HTTP request or response.
@@ -33,8 +38,13 @@ type (
 		ContentType string `json:"content_type,omitempty"`
 	}
 	reply struct {
-		Status int    `json:"status"`
-		CACert string `json:"ca_cert,omitempty"` // verifies the caller; only in the reply to an envelope without a method
+		Status int `json:"status"`
+
+		// These fields are set in the reply to an envelope without a method. CACert verifies the caller, and is nil if the pair is forgotten.
+		CACert        *string   `json:"ca_cert,omitempty"`
+		RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+
+		Retained []otherRetained `json:"retained,omitempty"` // the reply to compareMethod
 	}
 )
 
@@ -49,10 +59,10 @@ func readLine(from *bufio.Reader, into any) error {
 	return nil
 }
 
-func readJSON(from io.Reader) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(from, maxJSONBytes+1))
-	if err == nil && len(text) > maxJSONBytes {
-		err = standby.Invalid("the other cluster's message exceeds %d bytes; %s", maxJSONBytes, standby.ManualFailback)
+func readJSON(from io.Reader, limit int) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(from, int64(limit)+1))
+	if err == nil && len(text) > limit {
+		err = standby.Invalid("the other cluster's message exceeds %d bytes; %s", limit, standby.ManualFailback)
 	}
 	return text, err
 }
@@ -68,18 +78,40 @@ type Caller interface {
 type remote struct {
 	caller Caller
 	fenced *pair.State
+
+	// These fields are set by open.
+	ownCACert     string    // with which the new primary verifies this cluster
+	recoveryPoint time.Time // of its promotion
+
+	memory   *budget.Account // for both clusters' definitions
+	expected int             // the size of an export for which memory is reserved
 }
 
-// open checks that the new primary accepts a fail-back, and returns the CA certificate with which it verifies this cluster.
-func (r *remote) open(ctx context.Context) (ownCACert string, err error) {
+// reserve waits for the memory to compare this cluster's definitions, of the given size, with those of the new primary.
+func (r *remote) reserve(ctx context.Context, exportBytes int) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	r.expected = exportBytes
+	if err := r.memory.Acquire(ctx, 2*parsedFactor*int64(exportBytes)); err != nil {
+		return fmt.Errorf("this node's memory budget has no room to compare the definitions: %w", err)
+	}
+	return nil
+}
+
+// open checks that the new primary accepts a fail-back.
+func (r *remote) open(ctx context.Context) error {
 	response, _, err := r.call(ctx, envelope{}, nil)
 	switch {
 	case errors.Is(err, standby.ErrUnknownCall):
-		return "", standby.Conflict("the new primary runs a release without failback; upgrade it, or %s", standby.ManualFailback)
+		return standby.Conflict("the new primary runs a release without failback; upgrade it, or %s", standby.ManualFailback)
 	case err != nil:
-		return "", fmt.Errorf("the fail-back needs the new primary: %w", err)
+		return fmt.Errorf("the fail-back needs the new primary: %w", err)
 	}
-	return response.CACert, nil
+	r.ownCACert, r.recoveryPoint = r.fenced.Peer.CACert, response.RecoveryPoint // the default of follow
+	if response.CACert != nil {
+		r.ownCACert = *response.CACert
+	}
+	return nil
 }
 
 // Exchange implements restore.Node.
@@ -87,6 +119,9 @@ func (r *remote) Exchange(ctx context.Context, method, path string, header http.
 	response, text, err := r.call(ctx, envelope{Method: method, Path: path, ContentType: header.Get("Content-Type")}, body)
 	if err == nil && response.Status >= http.StatusMultipleChoices {
 		return nil, &control.Refusal{Code: response.Status, Reason: reasonOf(response.Status, text), Body: text}
+	}
+	if path == exportPath && len(text) > r.expected { // a second wait for memory could deadlock
+		r.memory.Charge(parsedFactor * int64(len(text)-r.expected))
 	}
 	return text, err
 }
@@ -102,7 +137,7 @@ func (r *remote) call(ctx context.Context, e envelope, body io.Reader) (response
 	if err := readLine(from, &response); err != nil {
 		return response, nil, err
 	}
-	text, err = readJSON(from)
+	text, err = readJSON(from, maxResponseBytes)
 	return response, text, err
 }
 

@@ -10,14 +10,18 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
 
-// loopback is a link to a Server whose HTTP API returns the body of each request.
+// loopback is a link to a Server, which has the virtual host "/" and its queue "old".
 type loopback struct {
 	primary pair.State
 	err     error
+
+	api      http.HandlerFunc // if nil, the API returns the body of each request
+	retained map[string]*mqttstate.Retained
 }
 
 type response struct{ bytes.Buffer }
@@ -26,7 +30,13 @@ func (*response) Flush() error { return nil }
 
 func (l *loopback) Current(context.Context) (pair.State, error) { return l.primary, nil }
 
-func (l *loopback) ServeHTTP(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }
+func (l *loopback) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if l.api != nil {
+		l.api(w, r)
+		return
+	}
+	_, _ = io.Copy(w, r.Body)
+}
 
 func (l *loopback) Call(ctx context.Context, peer pair.Peer, name string, request []byte) (io.ReadCloser, error) {
 	return l.Send(ctx, peer, name, bytes.NewReader(request))
@@ -37,7 +47,10 @@ func (l *loopback) Send(ctx context.Context, _ pair.Peer, _ string, request io.R
 		return nil, l.err
 	}
 	var out response
-	return io.NopCloser(&out), Server{Store: l, API: l}.Serve(ctx, request, &out)
+	return io.NopCloser(&out), Server{
+		Store: l, API: l, Exists: func(vhost, queue string) bool { return vhost == "/" && (queue == "" || queue == "old") },
+		Retained: func(_ context.Context, _, topic string) (*mqttstate.Retained, error) { return l.retained[topic], nil },
+	}.Serve(ctx, request, &out)
 }
 
 func newRemote() (*remote, *loopback) {
@@ -61,29 +74,38 @@ func TestTheLinkMayOnlyAppend(t *testing.T) {
 	}{
 		{"GET", "/api/definitions?exact=true", "", true},
 		{"POST", beginPath, `{"queues":[{"name":"q","append":true}]}`, true},
-		{"POST", importPath, `{"queues":[],"bindings":[]}`, true},
+		{"POST", importPath, `{"queues":[{"name":"q","vhost":"/"}],"vhosts":[{"name":"new"}]}`, true},
+		{"POST", importPath, `{"bindings":[{"destination":"mqtt-subscription-cqos1","destination_type":"queue"}]}`, true},
 		{"POST", messagesPath, emptyBackup(t, standby.MarkUnreplicated([]byte("{}"))), true},
 
 		{"GET", "/api/warren/vhosts/%2F/amqp", "", false},
 		{"DELETE", "/api/queues/%2F/q", "", false},
 		{"POST", "/api/warren/restore/delete", "{}", false},
 		{"POST", beginPath, `{"queues":[{"name":"q"}]}`, false},
-		{"POST", importPath, `{"queues":[],"users":[]}`, false},
+		{"POST", importPath, `{"queues":[],"users":[{"name":"eve"}]}`, false},
+		{"POST", importPath, `{"vhosts":[{"name":"/","limits":{"max-queues":0}}]}`, false},
+		{"POST", importPath, `{"vhosts":[{"name":"new","escaped":{"name":"%2F"}}]}`, false},
+		{"POST", importPath, `{"queues":[{"name":"old","vhost":"/","paused":true}]}`, false},
+		{"POST", importPath, `{"bindings":[{"destination":"q","destination_type":"queue"}]}`, false},
+		{"POST", importPath, `{"bindings":[{"destination":"mqtt-share-x","destination_type":"exchange"}]}`, false},
+		{"POST", importPath, "{}" + strings.Repeat(" ", maxInspectedBytes), false},
+		{"POST", beginPath, "{}" + strings.Repeat(" ", maxInspectedBytes), false},
 		{"POST", importPath, `[`, false},
 		{"POST", messagesPath, emptyBackup(t, []byte("{}")), false},
 	} {
 		r, _ := newRemote()
 		got, err := r.Exchange(t.Context(), c.method, c.path, nil, strings.NewReader(c.body))
-		if c.permitted != (err == nil && string(got) == c.body) || c.permitted == errors.Is(err, standby.ErrInvalid) {
-			t.Errorf("%s %s %q: got %q, %v", c.method, c.path, c.body, got, err)
+		refused := errors.Is(err, standby.ErrInvalid) || errors.Is(err, standby.ErrConflict)
+		if c.permitted != (err == nil && string(got) == c.body) || c.permitted == refused {
+			t.Errorf("%s %s %.100q: got %.100q, %v", c.method, c.path, c.body, got, err)
 		}
 	}
 }
 
 func TestOnlyTheFencedPeerMayFailBack(t *testing.T) {
 	r, _ := newRemote()
-	if ca, err := r.open(t.Context()); err != nil || ca != "ca" {
-		t.Errorf("got %q, %v", ca, err)
+	if err := r.open(t.Context()); err != nil || r.ownCACert != "ca" {
+		t.Errorf("got %q, %v", r.ownCACert, err)
 	}
 	for name, change := range map[string]func(*pair.State){
 		"another pair":        func(s *pair.State) { s.ID = "other" },
@@ -102,7 +124,20 @@ func TestOnlyTheFencedPeerMayFailBack(t *testing.T) {
 func TestAnOlderPrimaryLeadsToTheManualSteps(t *testing.T) {
 	r, l := newRemote()
 	l.err = standby.ErrUnknownCall
-	if _, err := r.open(t.Context()); !errors.Is(err, standby.ErrConflict) || !strings.Contains(err.Error(), standby.ManualFailback) {
+	if err := r.open(t.Context()); !errors.Is(err, standby.ErrConflict) || !strings.Contains(err.Error(), standby.ManualFailback) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestTheOwnCertificateDefaultsToThePeersOnlyIfThePairIsForgotten(t *testing.T) {
+	for forgotten, want := range map[bool]string{false: "", true: "private"} {
+		r, l := newRemote()
+		r.fenced.Peer.CACert, l.primary.Peer.CACert = "private", ""
+		if forgotten {
+			l.primary = pair.State{Forgotten: pair.Forgotten{ID: "p", Generation: 2}}
+		}
+		if err := r.open(t.Context()); err != nil || r.ownCACert != want {
+			t.Errorf("forgotten: %t: got %q, %v", forgotten, r.ownCACert, err)
+		}
 	}
 }

@@ -25,6 +25,7 @@ var errQueueDeclared = errors.New("clients keep declaring queues on this cluster
 func (r *Roles) Follow(ctx context.Context, request standby.FollowRequest, caller string) (standby.Status, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), followTimeout)
 	defer cancel()
+	request.OwnCACert = cmp.Or(request.OwnCACert, request.CACert)
 	s, err := r.follow(ctx, &request, caller)
 	for offers := 1; errors.Is(err, errQueueDeclared) && offers < maxOffers; offers++ {
 		s, err = r.follow(ctx, &request, caller)
@@ -76,7 +77,7 @@ func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.Fo
 	o := &offer{Level: c.Level(), AllowPlaintext: request.AllowPlaintext, Offer: pair.Offer{
 		Standby: s.Report(c.ID()), Name: clip(c.Name()), HasQueues: queues > 0, MaxLag: maxLag,
 		PrimaryURLs: request.URLs, URLs: request.OwnURLs, User: request.User, Password: request.Password,
-		CACert: cmp.Or(request.OwnCACert, request.CACert),
+		CACert: request.OwnCACert,
 	}}
 	if len(o.URLs) == 0 {
 		if o.URLs = s.URLs; len(o.URLs) == 0 {

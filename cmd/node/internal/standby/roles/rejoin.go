@@ -9,6 +9,7 @@ import (
 
 // Rejoin makes a fenced cluster the standby of its peer, with the pair's stored addresses and credentials. The new copy replaces the
 // cluster's data, so Rejoin refuses if that may have changed since the given state. Like Follow, it continues if ctx ends.
+// An empty ownCACert selects the system's authorities.
 func (r *Roles) Rejoin(ctx context.Context, fenced pair.State, ownCACert, caller string) (standby.Status, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), followTimeout)
 	defer cancel()

@@ -1,6 +1,8 @@
 package roles
 
 import (
+	"encoding/pem"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -131,6 +133,24 @@ func TestForgettingAFormerStandbyKeepsThePair(t *testing.T) {
 		status := a.must(t, func() (standby.Status, error) { return a.ForgetFormer(t.Context()) })
 		if status.FormerStandbyPromoted || status.State != standby.Following {
 			t.Errorf("got %+v", status)
+		}
+	})
+}
+
+func TestRejoinKeepsTheSystemsAuthoritiesBesideAPrivateOne(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.StartTLS() // only for its certificate
+	private := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+	server.Close()
+	withSites(t, func(t *testing.T, a, b *site) {
+		r := b.request()
+		r.OwnCACert = private
+		b.mustFollow(t, r)
+		time.Sleep(3 * time.Second)
+		b.mustPromote(t)
+		a.must(t, func() (standby.Status, error) { return a.Rejoin(t.Context(), a.Get(), "", "") })
+		if a.Get().Peer.CACert != private || b.Get().Peer.CACert != "" {
+			t.Errorf("a verifies b with %q, and b verifies a with %q", a.Get().Peer.CACert, b.Get().Peer.CACert)
 		}
 	})
 }
