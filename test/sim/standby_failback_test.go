@@ -138,7 +138,7 @@ func TestFailbackSavesAStandbyWhosePrimaryHasLostMessages(t *testing.T) {
 func TestFailbackNamesALostRetainedMessageAndAuditsTheLinksUser(t *testing.T) {
 	withStandby(t, func(p pairTest, s *Script) {
 		retain := func(c region, payload string, topics ...string) {
-			device := connectMQTT(p.T, c.Cluster, 0, mc.Persistent("device"), "CONNACK")
+			device := connectMQTT(p.T, c.Cluster, 0, mc.Persistent(payload), "CONNACK")
 			for _, topic := range topics {
 				device.exchange(retainedPublish(topic, payload), "PUBACK #1 0x10")
 			}

@@ -248,6 +248,7 @@ var QueryParameters = map[string]parameter{
 	"node":         {"string", "Applies the change only to this node."},
 
 	"allow_incomplete": {"boolean", "Backs up a standby although its first copy is incomplete."},
+	"former":           {"boolean", "Keeps the current standby, and only stops reporting that a forgotten one was promoted."},
 
 	"delete_non_durable": {"boolean", "Removes a node even if its non-durable queues have messages."},
 	"wait":               {"boolean", "If false, responds without waiting until the removed node's replicas are rebuilt."},
