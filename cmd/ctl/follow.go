@@ -180,6 +180,9 @@ func follow(c *call, o *followOptions, urls string) error {
 			return err
 		}
 	}
+	if o.maxLag == 0 && s.MaxLagSeconds > 0 {
+		c.out.warn("without --max-lag, the pair's maximum lag of " + formatSeconds(s.MaxLagSeconds) + " is removed")
+	}
 	if o.maxLag > 0 && o.maxLag < standby.MinMaxLag {
 		c.out.warn(fmt.Sprintf("--max-lag %v would block the publishers of a healthy pair, so the limit is %v", o.maxLag, standby.MinMaxLag))
 		o.MaxLagSeconds = standby.MinMaxLag.Seconds()

@@ -23,7 +23,7 @@ func resumeMaxLagCommand() *command {
 		use: "resume_max_lag", section: standbySection, tools: inCtl,
 		short: "Makes this primary block publishers again while the standby's lag exceeds --max-lag",
 		run: func(c *call, _ []string) error {
-			return changeSuspension(c, http.MethodDelete, "The maximum lag is not suspended.")
+			return changeSuspension(c, http.MethodDelete, "The maximum lag applies.")
 		},
 	}
 }

@@ -34,7 +34,7 @@ func LossRemedy(keepsLosses bool) string {
 		return "The standby may have the last copy of these messages. Back it up before you give them up or run follow --overwrite."
 	}
 	return "The standby keeps the messages that it had copied, even if they are lost or given up here. " +
-		"To get them back, run warrenctl switchover on the standby, and then follow --overwrite here. " +
+		"To get them back, run warrenctl switchover on the standby, and then make this cluster follow it with --overwrite. " +
 		"If the standby cannot catch up, give up the messages here first."
 }
 

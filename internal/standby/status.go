@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -13,7 +14,7 @@ type Condition string
 const (
 	Unpaired  Condition = "unpaired"
 	Copying   Condition = "copying"   // the first copy is in progress
-	Following Condition = "following" // the lag is at most LagLimit
+	Following Condition = "following" // the lag is at most LagLimit and max-lag
 	Lagging   Condition = "lagging"   // the lag is higher or unknown, or the first copy is failing
 	Stopped   Condition = "stopped"   // copying has stopped until an operator acts
 	Switching Condition = "switching" // a switchover or a promotion is in progress
@@ -107,6 +108,9 @@ func KeepsLosses(s pair.State, clusterLevel uint64) bool {
 
 // lastError combines the error of the last round with that of the primary's last call.
 func lastError(s *pair.State) string {
+	if s.Role == pair.Fenced && s.Diverged() { // the last round's error and its remedy concern the former roles
+		return ""
+	}
 	if s.Peer.CallError == "" || s.Role == pair.Fenced {
 		return s.Progress.Error
 	}
@@ -129,7 +133,7 @@ func condition(s *pair.State, now time.Time) Condition {
 		return Stopped
 	case !p.Copied() && p.Error == "" && now.Sub(p.Reported) <= copyReportLimit:
 		return Copying
-	case p.Copied() && !p.GivenUp && known && lag <= LagLimit:
+	case p.Copied() && !p.GivenUp && known && lag <= min(LagLimit, cmp.Or(effectiveMaxLag(s), LagLimit)):
 		return Following
 	}
 	return Lagging

@@ -36,3 +36,20 @@ func TestOnlyARecentRecoveryPointCountsAsFollowing(t *testing.T) {
 		}
 	}
 }
+
+func TestALagAboveMaxLagIsNotFollowing(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	s := pair.State{Role: pair.Standby, Progress: pair.Progress{Point: now.Add(-9 * time.Second)}}
+	for maxLag, want := range map[time.Duration]Condition{0: Following, 5 * time.Second: Lagging, time.Minute: Following} {
+		if s.MaxLag = maxLag; Describe(s, now).State != want {
+			t.Errorf("with max-lag %v, the state is %s", maxLag, Describe(s, now).State)
+		}
+	}
+}
+
+func TestAFencedClusterDropsTheRemedyOfItsFormerStandby(t *testing.T) {
+	s := pair.State{Role: pair.Fenced, Progress: pair.Progress{Stopped: true, Error: "run promote --force"}}
+	if text := Describe(s, time.Now()).LastError; text != "" {
+		t.Errorf("the last error is %q", text)
+	}
+}

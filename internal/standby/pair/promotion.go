@@ -28,7 +28,7 @@ func (s *State) BeginSwitchover(deadline time.Time) error {
 	case s.Switchover.Active:
 		return nil
 	case s.Progress.Stopped:
-		return fmt.Errorf("copying has stopped, so a switchover is not possible: %s", s.Progress.Error)
+		return fmt.Errorf("a switchover is not possible: %s", s.Progress.Error)
 	case !s.Progress.Copied():
 		return errIncomplete
 	}

@@ -81,7 +81,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 			f.Evidence = append(f.Evidence, "Its replicas do not count toward the failure tolerance.")
 			f.Remedy = "Consume or purge messages, or give the node more disk space."
 		} else if p.Cause == health.StandbyLag {
-			set(Critical, "All publishers are blocked until the standby has caught up.",
+			set(Critical, "All publishers are blocked until the standby follows again.",
 				"Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag on the primary.")
 		}
 	case health.StandbyNotFollowing:

@@ -38,8 +38,8 @@ func explainStandby(f *Finding) {
 			"If the standby is lost or cut off, run warrenctl promote --force on the fenced cluster."
 	case "stopped":
 		remedy = "warrenctl standby_status shows the reason. " +
-			"On the standby, run warrenctl promote --force to use its data, or follow --overwrite to delete it and copy again. " +
-			"Take a backup of the standby first if the primary has lost messages."
+			"To keep the messages of both clusters, run warrenctl promote --force on the standby, and then failback on the other cluster. " +
+			"To discard the standby's data instead, repeat its follow command with --overwrite."
 	case "fenced":
 		evidence = "It refuses clients, and may hold messages that the new primary lacks."
 		remedy = "Run warrenctl failback here. It brings those messages to the new primary, and makes this cluster the standby."
@@ -50,7 +50,7 @@ func explainStandby(f *Finding) {
 		evidence = "Nothing is copied, and the old primary may hold messages that this cluster lacks."
 		remedy = "When the other cluster is fenced, run warrenctl failback there. If it is gone for good, run warrenctl forget_standby here."
 	case "standby_unreachable":
-		evidence = "Copying works, but a switchover is refused, and the primary would not learn of a forced promotion by itself."
+		evidence = "A switchover is refused, and the primary would not learn of a forced promotion by itself."
 		remedy = "warrenctl standby_status shows the error. If the address is wrong, run warrenctl follow on the standby again, with --own-url."
 	}
 	f.Evidence, f.Remedy = []string{evidence}, remedy

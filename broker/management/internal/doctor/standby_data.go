@@ -8,6 +8,8 @@ func (c *Cluster) explainByStandby(f *Finding) {
 	switch p := &c.Health.Pair; {
 	case lost && p.Role == "primary" && p.State != "diverged":
 		f.Remedy += " " + health.LossRemedy(p.KeepsLosses)
+	case f.Kind == "publishers_blocked" && p.Blocking:
+		f.Remedy = "Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag."
 	case f.Kind == health.ResourceAlarm && f.Cause == "disk" && p.Role == "standby":
 		f.Evidence = []string{"Copying waits. The standby frees space by itself if the primary's data fits on its disks."}
 		f.Remedy = "If this lasts, give the node more disk space, or reduce the data on the primary."

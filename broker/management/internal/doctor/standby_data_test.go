@@ -33,3 +33,11 @@ func TestLeftoversOfAPromotionAreAFinding(t *testing.T) {
 		t.Errorf("the findings are %+v", r.Findings)
 	}
 }
+
+func TestPublishersThatMaxLagBlocksAreNotAdvisedToPurge(t *testing.T) {
+	pair := health.Pair{Role: "primary", Blocking: true}
+	r := Diagnose(&Facts{Cluster: Cluster{Health: health.Cluster{Pair: pair}}, Blocked: []Client{{Reason: "standby lag exceeds max-lag"}}})
+	if remedy := r.Findings[0].Remedy; !strings.Contains(remedy, "suspend_max_lag") || strings.Contains(remedy, "purge") {
+		t.Errorf("the remedy is %q", remedy)
+	}
+}

@@ -138,7 +138,8 @@ func (f *Follower) sleep(ctx context.Context, d time.Duration) {
 type stopError struct{ cause error }
 
 func (e stopError) Error() string {
-	return fmt.Sprintf("%v; copying has stopped: run follow --overwrite to copy the primary again, or promote --force to use this copy", e.cause)
+	return fmt.Sprintf("%v; copying has stopped. To keep the messages of both clusters, run promote --force on the standby, and then failback "+
+		"on the other cluster. To discard the standby's data, repeat its follow command with --overwrite", e.cause)
 }
 
 func (e stopError) Unwrap() error { return e.cause }
