@@ -347,30 +347,6 @@ func (r *reader) command() (Command, error) {
 		c = r.changeRetained(q)
 	case tagLoseRetained:
 		c = r.loseRetained(q)
-	case tagCloseSegment:
-		c = CloseSegment{Queue: q, Last: r.Uint64()}
-	case tagCommitSegment:
-		c = CommitSegment{Queue: q, Number: r.Uint64(), Size: r.Uint64(), Checksum: r.Uint64()}
-	case tagLoseSegment:
-		c = LoseSegment{Queue: q, Number: r.Uint64(), InRecovery: r.Bool(), Keep: r.keptSegments(q)}
-	case tagGiveUpSegment:
-		c = GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q), LastChunks: r.lastChunks()}
-	case tagReturnSegment:
-		c = ReturnSegment{Queue: q, Number: r.Uint64()}
-	case tagOffloadSegment:
-		c = r.offloadSegment(q)
-	case tagRecallSegment:
-		c = RecallSegment{Queue: q, Number: r.Uint64()}
-	case tagStoreOffsets:
-		c = StoreOffsets{Queue: q, Offsets: tracking.ReadValues(&r.Reader)}
-	case tagDeleteOffset:
-		c = DeleteOffset{Queue: q, Name: tracking.ReadName(&r.Reader)}
-	case tagDeclarePublisher:
-		c = r.declarePublisher(q)
-	case tagRestoreTracking:
-		c = r.restoreTracking(q)
-	case tagMarkCopy:
-		c = MarkCopy{Queue: q, Copy: r.Uint64()}
 	case tagTx:
 		c = r.tx(uint64(q))
 	case tagRestore:
@@ -393,7 +369,9 @@ func (r *reader) command() (Command, error) {
 			r.Fail()
 		}
 	default:
-		return nil, fmt.Errorf("%w: command %d", ErrMalformed, tag)
+		if c = r.streamCommand(tag, q); c == nil {
+			return nil, fmt.Errorf("%w: command %d", ErrMalformed, tag)
+		}
 	}
 	s, isSettle := c.(Settle)
 	badKind := isSettle && (s.Kind < Ack || s.Kind > lostInRecovery)
@@ -401,4 +379,35 @@ func (r *reader) command() (Command, error) {
 		return nil, fmt.Errorf("%w: %T", ErrMalformed, c)
 	}
 	return c, nil
+}
+
+// streamCommand returns nil if the tag is not that of a stream's command.
+func (r *reader) streamCommand(tag byte, q ID) Command {
+	switch tag {
+	case tagCloseSegment:
+		return CloseSegment{Queue: q, Last: r.Uint64()}
+	case tagCommitSegment:
+		return CommitSegment{Queue: q, Number: r.Uint64(), Size: r.Uint64(), Checksum: r.Uint64()}
+	case tagLoseSegment:
+		return LoseSegment{Queue: q, Number: r.Uint64(), InRecovery: r.Bool(), Keep: r.keptSegments(q)}
+	case tagGiveUpSegment:
+		return GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q), LastChunks: r.lastChunks()}
+	case tagReturnSegment:
+		return ReturnSegment{Queue: q, Number: r.Uint64()}
+	case tagOffloadSegment:
+		return r.offloadSegment(q)
+	case tagRecallSegment:
+		return RecallSegment{Queue: q, Number: r.Uint64()}
+	case tagStoreOffsets:
+		return StoreOffsets{Queue: q, Offsets: tracking.ReadValues(&r.Reader)}
+	case tagDeleteOffset:
+		return DeleteOffset{Queue: q, Name: tracking.ReadName(&r.Reader)}
+	case tagDeclarePublisher:
+		return r.declarePublisher(q)
+	case tagRestoreTracking:
+		return r.restoreTracking(q)
+	case tagMarkCopy:
+		return MarkCopy{Queue: q, Copy: r.Uint64()}
+	}
+	return nil
 }

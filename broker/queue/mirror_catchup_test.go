@@ -313,3 +313,21 @@ func TestPositionsOfARestoredStateEndWithTheSharedHistory(t *testing.T) {
 		t.Errorf("the positions are %+v, want %+v", got, want)
 	}
 }
+
+func TestMissedMessagesAreCountedIfASegmentOfTheCopySpansThem(t *testing.T) {
+	p := newLevel6Pair(t, Settings{Stream: true})
+	p.source.fill(1, 5, 10)
+	p.round()
+	p.source.fill(1, 20, 10)
+	p.source.do(Purge{Queue: 1, Through: 22})
+	pieces := p.pieces()
+	p.standby.mustWrite(pieces[0])
+	p.copy.archive(1, 6)
+	p.standby.mustWrite(pieces[1:]...)
+	p.copy.expect(1, queuedList, 1, 2, 3, 4, 5, 23, 24, 25)
+	for from, want := range map[uint64]uint64{3: 17, 6: 17, 10: 13, 23: 0} {
+		if got := p.copy.state.RemovedBetween(1, from, 26); got != want {
+			t.Errorf("a consumer at %d misses %d messages, want %d", from, got, want)
+		}
+	}
+}

@@ -225,6 +225,11 @@ func (s *State) RemovedBetween(id ID, from, to uint64) uint64 {
 		return 0
 	}
 	n := Distance(from, min(to, q.First()))
+	if _, lost := s.losses[id]; s.freeze.Epoch > 0 && !lost && from < to {
+		// A copy can keep older messages, before those that its source's retention removed.
+		n = Distance(from, min(to, q.next))
+		n -= min(n, q.MessagesFrom(from)-q.MessagesFrom(to))
+	}
 	if n > 0 && s.KeepsLedgers() { // a copied stream may begin at any offset
 		ledger := q.Ledger()
 		removed := ledger.Count(DiscardedRetention)

@@ -140,7 +140,7 @@ func (t *offsetTable) appendLags(lags []leader.ConsumerLag) []leader.ConsumerLag
 			for _, o := range q.Offsets() {
 				next := leader.ResumeSeq(o.Value)
 				lags = append(lags, leader.ConsumerLag{
-					Queue: id, Name: o.Name, Offset: leader.ListedOffset(o.Value), Lag: q.MessagesFrom(next), Missed: s.RemovedBetween(id, next, q.First()),
+					Queue: id, Name: o.Name, Offset: leader.ListedOffset(o.Value), Lag: q.MessagesFrom(next), Missed: s.RemovedBetween(id, next, q.NextSeq()),
 				})
 			}
 		})
