@@ -201,6 +201,10 @@ func operatorRemovals(s *queue.State, index uint64, id queue.ID) (commands []que
 		if !slices.ContainsFunc(removedBy(s, command), func(r removed) bool { return r.queue == id }) {
 			continue
 		}
+		if s.FreezeState().Frozen { // a frozen group refuses an operator's removals
+			commands = append(commands, command)
+			continue
+		}
 		switch c := command.(type) {
 		case queue.Settle:
 			if c.Kind == queue.Corrupt { // a group without a ledger has no such kinds

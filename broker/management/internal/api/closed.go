@@ -9,11 +9,12 @@ import (
 // A closed cluster, which is a standby or a fenced cluster, serves reads and its own administration. It refuses every other request, so a
 // new route that changes something is refused until it is listed here.
 var (
-	// administration has the patterns, with everything below them, that change no definition, user or message.
+	// administration has the patterns, with everything below them, that change no definition, user or readable message.
 	administration = []string{
 		"/api/standby", "/api/login", "/api/warren/authenticate", "/api/auth/attempts", "/api/reset", "/api/connections",
 		"/api/stream/connections", "/api/warren/nodes", "/api/warren/groups", "/api/warren/recovery", "/api/warren/replicas",
 		"/api/warren/rebalance", "/api/rebalance", "/api/queues/quorum", "/api/warren/object-store",
+		"/api/warren/streams/{vhost}/{queue}/unavailable", // a fail-back cannot finish before unreadable messages are given up
 	}
 	// accounts has the patterns that change only the user in their path.
 	accounts = []string{
