@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -91,12 +92,16 @@ type catalog struct {
 	level       uint64
 	parameters  map[string]map[parameterName]parameterState // by virtual host, because a topology.Change does not name the parameter
 	comparisons uint64
+	// unverified has, by virtual host, the scopes that were listed since its parameters were last compared. Such a listing can have seen a
+	// parameter that then changed back, which no comparison would show.
+	unverified map[string]scopes
 }
 
 func newCatalog(definitions Definitions, providers map[Kind]Provider) *catalog {
 	return &catalog{
 		definitions: definitions, providers: providers, changes: changeTracker{definitions: definitions},
 		workers: listing{byKey: make(map[Key]*defined)}, parameters: make(map[string]map[parameterName]parameterState),
+		unverified: make(map[string]scopes),
 	}
 }
 
@@ -110,14 +115,19 @@ func (c *catalog) read(use func(*listing)) {
 		if o.all || t.Level() != c.level { // a Spec can depend on the level, whose rise is not a topology.Change
 			c.level, o.scopes = t.Level(), scopes{{kind: Shovel}: true, {kind: Federation}: true}
 			clear(c.parameters)
+			clear(c.unverified)
 			for _, vhost := range t.VHosts() {
 				c.compareParameters(t, vhost)
 			}
 		} else {
+			for s := range o.scopes {
+				c.noteUnverified(s)
+			}
 			for vhost := range o.parameters {
-				for _, s := range c.compareParameters(t, vhost) {
+				for _, s := range slices.AppendSeq(c.compareParameters(t, vhost), maps.Keys(c.unverified[vhost])) {
 					add(&o.scopes, s)
 				}
+				delete(c.unverified, vhost)
 			}
 		}
 		if len(o.scopes) > 0 && t.Level() >= level.Third && t.HasLinks() {
@@ -128,6 +138,14 @@ func (c *catalog) read(use func(*listing)) {
 		c.workers.replace(o.scopes, fresh)
 	}
 	use(&c.workers)
+}
+
+func (c *catalog) noteUnverified(s scope) {
+	noted := c.unverified[s.VHost]
+	if add(&noted, s); len(noted) > maxExamined {
+		noted = scopes{vhostScope(Shovel, s.VHost): true, vhostScope(Federation, s.VHost): true}
+	}
+	c.unverified[s.VHost] = noted
 }
 
 // compareParameters returns the scopes of a virtual host's parameters that have changed since the last call.

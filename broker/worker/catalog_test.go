@@ -103,3 +103,42 @@ func BenchmarkPassOver1000Workers(b *testing.B) {
 		s.reconcile()
 	}
 }
+
+// upstreamLinks has one link for each upstream.
+type upstreamLinks struct{ Provider }
+
+func (upstreamLinks) Specs(t *topology.Topology) (specs []Spec) {
+	for _, p := range t.Parameters() {
+		specs = append(specs, Spec{Key: Key{Kind: Federation, VHost: p.VHost, Name: p.Name}, Parameter: p.Name})
+	}
+	return specs
+}
+
+func TestALinkThatWasListedBetweenAPauseAndAResumeRuns(t *testing.T) {
+	definitions := topology.New()
+	definitions.SetLevel(level.Known)
+	c := newCatalog(viewOnly{t: definitions}, map[Kind]Provider{Federation: upstreamLinks{}})
+	apply := func(command topology.Command) []topology.Change {
+		result, err := definitions.Apply(command)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result.Changes
+	}
+	runs := func() (runnable bool) {
+		c.read(func(l *listing) { runnable = l.sorted[0].runnable() })
+		return runnable
+	}
+	upstream := topology.Parameter{VHost: "/", Component: topology.UpstreamComponent, Name: "u", Value: map[string]any{"uri": "amqp://"}}
+	pause := topology.PauseLink{VHost: "/", Component: upstream.Component, Name: "u", Paused: true}
+	c.changes.record(apply(topology.SetParameter{Parameter: upstream}))
+	before := runs()
+	c.changes.record(apply(topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Definition: map[string]any{"federation-upstream": "u"}}}))
+	late := apply(pause)
+	between := runs()
+	pause.Paused = false
+	c.changes.record(append(late, apply(pause)...))
+	if after := runs(); !before || between || !after {
+		t.Errorf("the link runs: %t, %t and %t", before, between, after)
+	}
+}
