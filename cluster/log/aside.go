@@ -22,8 +22,8 @@ func (r *CorruptRecord) asideName() string {
 // cannot be read are left as zeros. An existing copy is kept, and only a repair of the record deletes it.
 func (r *CorruptRecord) SetAside() (name string, err error) {
 	l := r.at.group.log
-	l.repairing.Lock()
-	defer l.repairing.Unlock()
+	l.repairing <- struct{}{}
+	defer func() { <-l.repairing }()
 	name = path.Join(l.dir, r.asideName())
 	names, err := l.fs.ReadDir(l.dir)
 	if err == nil && !slices.Contains(names, r.asideName()) {

@@ -57,7 +57,7 @@ var errNoLog = errors.New("no log segments found in this directory")
 // report. An error means that the directory could not be inspected at all.
 func Inspect(fs FS, dir string, verify bool) (*Report, error) {
 	l := &Log{fs: fs, dir: dir, cfg: Config{}.withDefaults(), files: newFiles(fs, 16), groups: map[uint64]*Group{},
-		recent: newCache(0), ahead: newCache(0), compactWake: make(chan struct{}, 1)}
+		recent: newCache(0), ahead: newCache(0), compactWake: make(chan struct{}, 1), repairing: make(chan struct{}, 1)}
 	defer l.files.close() // read-only use
 	names, err := fs.ReadDir(dir)
 	if err != nil {

@@ -124,7 +124,9 @@ type Log struct {
 	activity activity
 	reserve  reserve
 
-	repairing sync.Mutex // held while corruption is examined or overwritten; taken before all other locks
+	// repairing is held while corruption is examined or overwritten, and is taken before all other locks. It is not a mutex, because
+	// virtual time stops while a goroutine waits for one.
+	repairing chan struct{}
 
 	recent *cache // recently stored entries
 	ahead  *cache // entries read from disk
@@ -168,7 +170,7 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 		return nil, fmt.Errorf("lock log directory: %w", err)
 	}
 	l := &Log{
-		fs: fs, dir: dir, cfg: cfg, lock: lock,
+		fs: fs, dir: dir, cfg: cfg, lock: lock, repairing: make(chan struct{}, 1),
 		files:       newFiles(fs, cfg.OpenFiles),
 		recent:      newCache(cfg.CacheBytes * 3 / 4),
 		ahead:       newCache(cfg.CacheBytes / 4),

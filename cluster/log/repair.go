@@ -52,8 +52,8 @@ func (r *CorruptRecord) ReadError() error { return r.readErr }
 // that fails in another way is replaced there.
 func (r *CorruptRecord) Recheck() (unchanged bool, err error) {
 	l := r.at.group.log
-	l.repairing.Lock()
-	defer l.repairing.Unlock()
+	l.repairing <- struct{}{}
+	defer func() { <-l.repairing }()
 	f, err := l.files.acquire(r.at.seg)
 	if errors.Is(err, errGone) {
 		return false, nil // CorruptRecords omits the record from now on
@@ -159,8 +159,8 @@ func (r *CorruptRecord) Replace(payload []byte) error {
 
 func (r *CorruptRecord) overwrite(patches ...patch) error {
 	l := r.at.group.log
-	l.repairing.Lock()
-	defer l.repairing.Unlock()
+	l.repairing <- struct{}{}
+	defer func() { <-l.repairing }()
 	if _, err := l.files.acquire(r.at.seg); err != nil {
 		return err
 	}
@@ -205,8 +205,8 @@ func (l *Log) isolate(p location, cause error) error {
 	if !l.cfg.RepairRecords || p.seg == nil || !errors.Is(cause, ErrCorrupt) || p.group.check() != nil {
 		return nil
 	}
-	l.repairing.Lock()
-	defer l.repairing.Unlock()
+	l.repairing <- struct{}{}
+	defer func() { <-l.repairing }()
 	f, err := l.files.acquire(p.seg)
 	if err != nil {
 		return err

@@ -86,9 +86,9 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 	seg.faulty.Store(true)
 	s.l.cfg.Logger.Warn("scrub found a corrupt log segment", "segment", seg.number, "file", seg.name)
 	if s.l.cfg.RepairRecords {
-		s.l.repairing.Lock()
+		s.l.repairing <- struct{}{}
 		s.l.repairStructure(seg, true)
-		s.l.repairing.Unlock()
+		<-s.l.repairing
 	}
 	seg.mu.RLock()
 	groups := slices.Sorted(maps.Keys(seg.index))
