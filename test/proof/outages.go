@@ -71,6 +71,8 @@ func (m outageMachines) Stop(s *promotion.Site) {
 	c.apply(c.Nodes, true, func(n *cluster.Node) error { return limited(context.Background(), time.Minute, n.Stop) })
 }
 
+func (m outageMachines) Start() error { return m.Recover() }
+
 func (m outageMachines) Recover() error {
 	for _, c := range []*region{m.p.east, m.p.west} {
 		c.apply(c.Nodes, false, (*cluster.Node).Start)

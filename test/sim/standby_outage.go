@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -127,6 +128,15 @@ type outageMachines struct{ r *regions }
 
 func (o outageMachines) Kill(s *promotion.Site) { o.r.of(s).kill() }
 func (o outageMachines) Recover() error         { return o.r.awaitWhole() }
+
+func (o outageMachines) Start() error {
+	o.r.east.Start()
+	o.r.west.Start()
+	if !o.r.east.AwaitReady(time.Minute) || !o.r.west.AwaitReady(time.Minute) {
+		return errors.New("a node is not ready")
+	}
+	return nil
+}
 
 func (o outageMachines) Stop(s *promotion.Site) {
 	for _, m := range o.r.of(s).Machines {

@@ -55,7 +55,7 @@ func (d damage) inflict(ctx context.Context, machines Machines, s *Site) error {
 			return err
 		}
 	}
-	return machines.Recover()
+	return machines.Start()
 }
 
 func (d damage) destroy(disk Disk) error {

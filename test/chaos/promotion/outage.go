@@ -24,6 +24,8 @@ type Machines interface {
 	// Kill ends all nodes of a cluster at once, and Stop shuts them down.
 	Kill(*Site)
 	Stop(*Site)
+	// Start starts all stopped nodes, and waits until they are ready. Leaders need not be balanced, as they are not while files are missing.
+	Start() error
 	// Recover starts all stopped nodes, and waits until both clusters are fully replicated.
 	Recover() error
 	// CopyDisks copies the disks of a running cluster at one instant. Call rollBack while it is stopped.
