@@ -11,7 +11,7 @@ import (
 // following runs a test on a pair at level 6 that has a recovery point.
 func following(t *testing.T, test func(*world)) {
 	run(t, func(w *world) {
-		w.primaryLevel, w.standbyLevel = 6, 6
+		w.set(func() { w.primaryLevel, w.standbyLevel = 6, 6 })
 		w.sleep(1500 * time.Millisecond)
 		test(w)
 	})
