@@ -144,7 +144,7 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 	if !s.freeze.Frozen {
 		s.presettle(presettles)
 	}
-	if s.level >= level.Sixth {
+	if s.level >= level.Sixth && len(e.Commands) > 0 { // an entry without commands is a barrier, and changes nothing
 		s.lineage.Note(e.Term, e.Index, m.at)
 	}
 	return answers, s.touched
