@@ -38,6 +38,19 @@ func (c tieredCluster) restartAfter(change func(*disk), machines ...*Machine) {
 	}
 }
 
+// moveAndAwaitClaim restarts a machine on a changed disk, and waits until it has renewed its claim.
+func (c tieredCluster) moveAndAwaitClaim(m *Machine, move func(*disk)) {
+	c.t.Helper()
+	key := c.objects.keysWith(m.disk.incarnation)[0]
+	var before []byte
+	c.restartAfter(func(d *disk) {
+		move(d)
+		time.Sleep(time.Second) // a renewal may be in flight
+		before = c.objects.Content(key)
+	}, m)
+	c.Await(2*time.Minute, m.Name+" renews its claim", func() bool { return !slices.Equal(c.objects.Content(key), before) })
+}
+
 func (s *objectStore) keysWith(part string) []string {
 	return slices.DeleteFunc(s.Keys(), func(key string) bool { return !strings.Contains(key, part) })
 }
@@ -98,8 +111,7 @@ func TestACopyOfAClusterChangesNoObjectUntilItClaimsThem(t *testing.T) {
 func TestAMovedClusterFreesTheBucketWithoutAnOperator(t *testing.T) {
 	withTieredStream(t, func(c tieredCluster) {
 		for _, m := range c.Machines {
-			c.restartAfter(func(d *disk) { d.fileCopies++ }, m)
-			time.Sleep(5 * time.Second)
+			c.moveAndAwaitClaim(m, func(d *disk) { d.fileCopies++ })
 		}
 		c.restartAfter(func(d *disk) { d.mounts++ }, c.Machines...)
 		c.deleteStream()
@@ -119,7 +131,7 @@ func TestANewClusterRestoresAStreamFromTheBucketAlone(t *testing.T) {
 		t, segments := lost.t, lost.mustOffload()
 		lost.objects.SetContent(lost.objects.keysWith("/manifests/")[0], nil) // as after an upgrade
 		lost.restartAfter(func(*disk) {}, lost.Machines...)
-		time.Sleep(20 * time.Second)
+		lost.Await(2*time.Minute, "the manifest is written again", func() bool { return len(lost.objects.keysWith("/manifests/")) == 1 })
 		lost.objects.observe(func(op objectstore.Op, key string) {
 			if op == objectstore.OpPut && strings.Contains(key, "/manifests/") {
 				t.Errorf("%s was written again, although nothing has changed", key)
@@ -199,10 +211,34 @@ func TestTheScrubFindsAFlippedBitAcrossRestarts(t *testing.T) {
 		if !found() || restarts < 2 {
 			c.t.Fatalf("after %d restarts, the corruption is found: %t", restarts, found())
 		}
-		c.awaitReport(c.Machines[1], "/api/warren/stuck", "found 1 object missing, corrupt or unreadable")
+		const note = "found 1 object missing, corrupt or unreadable"
+		c.awaitReport(c.Machines[1], "/api/warren/stuck", note)
+		time.Sleep(21 * time.Second) // the next pass has begun, and skips the recalled segment
+		c.awaitReport(c.Machines[1], "/api/warren/stuck", note)
 		c.objects.SetContent(corrupt.key(), intact)
 		c.awaitHealthy()
 		c.expectReplay(c.Machines[1], joined(1, tieredMessages))
+	}, func(cfg *node.Config) {
+		cfg.ObjectStore.ScrubInterval, cfg.ObjectStore.ScrubRate = 30*time.Second, (256<<10)/20
+	})
+}
+
+// The next leader skips the recalled segment, so it knows of the failure only from the stored progress.
+func TestTheScrubsFailuresSurviveARestart(t *testing.T) {
+	withTieredStream(t, func(c tieredCluster) {
+		corrupt := c.mustOffload()[1]
+		c.objects.SetContent(corrupt.key(), make([]byte, corrupt.Size))
+		c.awaitReport(c.Machines[2], "/api/warren/stuck", corrupt.file())
+		for _, m := range c.Machines {
+			m.Kill()
+		}
+		for _, m := range c.Machines {
+			m.Start()
+		}
+		if !c.AwaitReady(time.Minute) {
+			return
+		}
+		c.awaitReport(c.Machines[1], "/api/warren/stuck", "found 1 object missing, corrupt or unreadable")
 	}, func(cfg *node.Config) {
 		cfg.ObjectStore.ScrubInterval, cfg.ObjectStore.ScrubRate = 30*time.Second, (256<<10)/20
 	})

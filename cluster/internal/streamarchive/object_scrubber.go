@@ -22,7 +22,7 @@ const (
 	minScrubBytes = 256 << 10
 	// scrubAttempts is the number of reads after which a pass skips an object that a working store fails to return.
 	scrubAttempts = 3
-	// scrubSaveEvery is the least time between two records of the progress within a pass.
+	// scrubSaveEvery is the least time between two records of the progress within a pass, unless it finds a failure.
 	scrubSaveEvery = time.Minute
 	// maxProgressBytes limits the stored progress.
 	maxProgressBytes = 1 << 10
@@ -34,6 +34,9 @@ type scrubProgress struct {
 	Finished time.Time `json:"finished,omitzero"`
 	Next     uint64    `json:"next"` // the lowest segment number that the pass has yet to verify; 0 between passes
 	Failures uint32    `json:"failures"`
+	Failed   uint64    `json:"failed,omitempty"` // the segment number of the pass's latest failure, which the next leader must not count again
+	// EarlierFailures is the result of the previous pass. It is reported until this pass ends, because passes can follow without a pause.
+	EarlierFailures uint32 `json:"earlier_failures,omitempty"`
 }
 
 // decodeProgress starts a new pass if the stored progress is unusable.
@@ -65,7 +68,8 @@ func newObjectScrubber(a *Archive, r *recaller) *objectScrubber {
 func (sc *objectScrubber) addStatus(s *TieringStatus) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	s.ScrubRemainingBytes, s.ScrubFailures, s.ScrubbedAt = sc.remaining, int(sc.progress.Failures), sc.progress.Finished
+	p := &sc.progress
+	s.ScrubRemainingBytes, s.ScrubFailures, s.ScrubbedAt = sc.remaining, int(max(p.Failures, p.EarlierFailures)), p.Finished
 	s.noteError(sc.err)
 }
 
@@ -87,7 +91,8 @@ func (sc *objectScrubber) run(ctx context.Context) {
 			if !wait.Sleep(ctx, time.Until(sc.progress.Started.Add(cfg.ObjectScrubInterval))) {
 				return
 			}
-			sc.update(func() { sc.progress.Started, sc.progress.Next, sc.progress.Failures = time.Now(), 1, 0 })
+			next := scrubProgress{Started: time.Now(), Finished: sc.progress.Finished, Next: 1, EarlierFailures: sc.progress.Failures}
+			sc.update(func() { sc.progress = next })
 		}
 		if !sc.pass(ctx) {
 			sc.awaitObjects(ctx)
@@ -161,7 +166,7 @@ func (sc *objectScrubber) pass(ctx context.Context) bool {
 			return true
 		}
 	}
-	sc.update(func() { sc.progress.Next, sc.progress.Finished = 0, time.Now() })
+	sc.update(func() { sc.progress.Next, sc.progress.Finished, sc.progress.EarlierFailures = 0, time.Now(), 0 })
 	if len(objects) == 0 && !resumed {
 		return false
 	}
@@ -179,25 +184,31 @@ func (sc *objectScrubber) scrubInTurn(ctx context.Context, number, size uint64) 
 		return false
 	}
 	pause := time.Duration(float64(max(size, minScrubBytes)) / float64(n.cfg.Storage.ObjectScrubRate) * float64(time.Second))
-	failed := sc.scrub(ctx, number, pause)
+	sc.scrub(ctx, number, pause)
 	if ctx.Err() != nil {
 		return false
 	}
-	sc.update(func() {
-		sc.progress.Next, sc.remaining = number+1, sc.remaining-size
-		if failed {
-			sc.progress.Failures++
-		}
-	})
-	if time.Since(sc.savedAt) >= scrubSaveEvery {
+	sc.update(func() { sc.progress.Next, sc.remaining = number+1, sc.remaining-size })
+	if time.Since(sc.savedAt) >= scrubSaveEvery && sc.save(ctx) {
 		sc.savedAt = time.Now()
-		sc.save(ctx)
 	}
 	return wait.Sleep(ctx, pause)
 }
 
-// scrub reports whether a segment's object is missing, corrupt or unreadable. It waits for the end of an outage.
-func (sc *objectScrubber) scrub(ctx context.Context, number uint64, pause time.Duration) (failed bool) {
+// countFailure stores the count at once, because the next leader skips a recalled segment. The stored position stays before the segment,
+// so that the next leader finds the failure again if the recall was not committed.
+func (sc *objectScrubber) countFailure(ctx context.Context, number uint64) {
+	if sc.progress.Failed == number {
+		return
+	}
+	sc.update(func() { sc.progress.Failures, sc.progress.Failed = sc.progress.Failures+1, number })
+	if sc.save(ctx) {
+		sc.savedAt = time.Now()
+	}
+}
+
+// scrub counts a segment's object if it is missing, corrupt or unreadable. It waits for the end of an outage.
+func (sc *objectScrubber) scrub(ctx context.Context, number uint64, pause time.Duration) {
 	a := sc.archive
 	var err error
 	for attempts, pauses := 0, unseenBackoff; ; {
@@ -207,21 +218,23 @@ func (sc *objectScrubber) scrub(ctx context.Context, number uint64, pause time.D
 		switch { // the state is read again after a failure, because retention may have deleted the object
 		case !s.Offloaded || ctx.Err() != nil:
 			sc.update(func() { sc.err = nil })
-			return false
+			return
 		case cause == objectstore.NotFound || errors.Is(err, streamfile.ErrCorrupt):
 			sc.update(func() { sc.err = nil })
+			sc.countFailure(ctx, number)
 			sc.recaller.suspect(number, err)
-			return true
+			return
 		case attempts == scrubAttempts:
 			a.Logger.Error("cannot verify the object of a stream segment", "object", id.ObjectKey(s.Uploader), "error", err)
-			return true
+			sc.countFailure(ctx, number)
+			return
 		case err != nil && !wait.Sleep(ctx, max(pauses.Next(), pause)):
-			return false
+			return
 		}
 		err = sc.verify(ctx, id, s.Uploader)
 		sc.update(func() { sc.err = err })
 		if err == nil {
-			return false
+			return
 		}
 		if sc.storeWorks(ctx) {
 			attempts++
