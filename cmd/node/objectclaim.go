@@ -25,6 +25,7 @@ func (b *builder) locateDataDir(identity Identity) (err error) {
 // assembleClaim creates the component that keeps a copy of the cluster from changing the objects of tiered streams.
 func (b *builder) assembleClaim() {
 	if b.objectStore == nil {
+		b.claim.Register(b.server)
 		return
 	}
 	members := func() (ids []string) {

@@ -132,6 +132,7 @@ func (b *builder) assembleHost() (err error) {
 			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,
 			CheckSpace: b.cluster.Alarms.CheckHeadroom, Memory: b.memory.Budget,
 			Objects: b.objects(), ClusterID: func() string { return b.cluster.Meta.Status().ClusterID }, CheckOwner: checkOwner, Arguments: b.queueArguments,
+			KeepObjects:     func() bool { return !b.claim.KeepUntil().IsZero() },
 			ObjectScrubRate: b.cfg.ObjectStore.scrubRate(), ObjectScrubInterval: b.cfg.ObjectStore.scrubInterval(),
 		},
 	})

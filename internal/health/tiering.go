@@ -24,6 +24,8 @@ type ObjectStore struct {
 	URL     string `json:"url"`
 	Checked bool   `json:"checked,omitempty"` // false until a request has ended
 	Doubt   string `json:"doubt,omitempty"`   // why the cluster may not own its objects, as a clause
+	// KeepUntil is the time, in Unix ms, until which the node delays deletions, because its cluster only presumes that it owns its objects.
+	KeepUntil int64 `json:"keep_until,omitempty"`
 
 	// These fields are empty while the store works.
 	Cause  string `json:"cause,omitempty"`

@@ -125,6 +125,7 @@ func (x *ClaimStandingRequest) GetFresh() bool {
 type ClaimStandingReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Standing      ClaimStanding          `protobuf:"varint,1,opt,name=standing,proto3,enum=warren.v1.ClaimStanding" json:"standing,omitempty"`
+	KeepUntil     int64                  `protobuf:"varint,2,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"` // in Unix ms; with CLAIM_HELD, the time before which the node would delete no object, or 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,6 +165,13 @@ func (x *ClaimStandingReply) GetStanding() ClaimStanding {
 		return x.Standing
 	}
 	return ClaimStanding_CLAIM_NONE
+}
+
+func (x *ClaimStandingReply) GetKeepUntil() int64 {
+	if x != nil {
+		return x.KeepUntil
+	}
+	return 0
 }
 
 type ClaimTakeRequest struct {
@@ -244,9 +252,11 @@ const file_bucket_claims_proto_rawDesc = "" +
 	"\n" +
 	"\x13bucket_claims.proto\x12\twarren.v1\",\n" +
 	"\x14ClaimStandingRequest\x12\x14\n" +
-	"\x05fresh\x18\x01 \x01(\bR\x05fresh\"J\n" +
+	"\x05fresh\x18\x01 \x01(\bR\x05fresh\"i\n" +
 	"\x12ClaimStandingReply\x124\n" +
-	"\bstanding\x18\x01 \x01(\x0e2\x18.warren.v1.ClaimStandingR\bstanding\"\x12\n" +
+	"\bstanding\x18\x01 \x01(\x0e2\x18.warren.v1.ClaimStandingR\bstanding\x12\x1d\n" +
+	"\n" +
+	"keep_until\x18\x02 \x01(\x03R\tkeepUntil\"\x12\n" +
 	"\x10ClaimTakeRequest\"\x10\n" +
 	"\x0eClaimTakeReply*i\n" +
 	"\rClaimStanding\x12\x0e\n" +

@@ -66,6 +66,8 @@ func TestBothBuildsShareATieredStream(t *testing.T) {
 				s.replay(ctx)
 			}
 		}
+		call(t, s.node, "DELETE", "/queues/%2F/remote", "") // a rolling upgrade delays no deletion
+		s.awaitObjects(0)
 	})
 }
 

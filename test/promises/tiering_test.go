@@ -33,7 +33,8 @@ func TestReleasedObjectsAreReadAfterACrash(t *testing.T) {
 }
 
 // A release moves three segments to the object store. It gives up two whose objects are missing, and gets one of them back. The current
-// build must take back the other, read all objects under their keys, add its own beside them, and delete them with the stream.
+// build must take back the other, read all objects under their keys, and add its own beside them. It must delete them with the stream,
+// once the delay of deletions has ended.
 func testReleasedObjects(t *testing.T, released, current build, end func(*cluster.Node)) {
 	ctx := within(t, testPatience)
 	o := cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1"}}
@@ -77,6 +78,14 @@ func testReleasedObjects(t *testing.T, released, current build, end func(*cluste
 		}
 	}
 	call(t, n, "DELETE", "/queues/%2F/remote", "")
+	eventually(t, func() error { // the upgrade of a stopped cluster looks like the start of a copy
+		if _, report := request(t, n.HTTP, "GET", "/api/warren/stuck", ""); !bytes.Contains(report, []byte("Warren keeps 4 objects")) {
+			return fmt.Errorf("the report has no note on the delayed deletions: %s", report)
+		}
+		return nil
+	})
+	s.awaitObjects(len(now))
+	call(t, n, "POST", "/warren/object-store/claim", "")
 	s.awaitObjects(0)
 }
 

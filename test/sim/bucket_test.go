@@ -113,10 +113,36 @@ func TestAMovedClusterFreesTheBucketWithoutAnOperator(t *testing.T) {
 		for _, m := range c.Machines {
 			c.moveAndAwaitClaim(m, func(d *disk) { d.fileCopies++ })
 		}
-		c.restartAfter(func(d *disk) { d.mounts++ }, c.Machines...)
+		for _, m := range c.Machines {
+			c.moveAndAwaitClaim(m, func(d *disk) { d.mounts++ })
+		}
 		c.deleteStream()
 		c.awaitNoManifest()
 		c.awaitHealthy()
+	})
+}
+
+// A reboot of all hosts looks like a disk snapshot whose original stays stopped.
+func TestAClusterThatMayBeASnapshotUploadsButDelaysDeletions(t *testing.T) {
+	withTieredStream(t, func(c tieredCluster) {
+		before := len(c.mustOffload())
+		c.restartAfter(func(d *disk) { d.mounts++ }, c.Machines...)
+		c.publish(tieredMessages+1, tieredMessages+20)
+		time.Sleep(90 * time.Second) // the nodes watch their claims
+		segments := c.mustOffload()
+		if len(segments) <= before {
+			c.t.Errorf("%d segments are offloaded, and %d were before the reboot", len(segments), before)
+		}
+		c.change(c.Machines[0], http.MethodDelete, "/api/queues/%2F/s", "")
+		c.awaitReport(c.Machines[2], "/api/warren/stuck", "free the space now with warrenctl claim_objects --force")
+		c.restartAfter(func(*disk) {}, c.Machines...)
+		time.Sleep(2 * time.Minute)
+		c.awaitHealthy()
+		c.expectObjects(segments, "after the cluster has deleted the stream")
+
+		mustCall(c.t, c.Machines[1], http.MethodPost, "/api/warren/object-store/claim", "", http.StatusNoContent, nil)
+		c.awaitNoObjects("")
+		c.awaitNoManifest()
 	})
 }
 

@@ -31,6 +31,8 @@ type StorageConfig struct {
 	ClusterID func() string     // the cluster's current ID, or "" while it is unknown; required with Objects
 	// CheckOwner fails unless the cluster may write and delete objects below its ID now. Nil means that it always may.
 	CheckOwner func(context.Context) error
+	// KeepObjects reports whether deletions of objects must stay queued. CheckOwner may change its result. Nil means that they never must.
+	KeepObjects func() bool
 	// Arguments returns the declared arguments of a stream, for its manifest. If it is nil, no manifests are kept.
 	Arguments func(queue.ID) (arguments map[string]any, declared bool)
 	// ObjectScrubRate is the number of bytes per second that the node reads to verify objects. Unless it is positive, none are verified.

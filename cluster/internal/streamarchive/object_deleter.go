@@ -80,6 +80,9 @@ func (d *objectDeleter) run(ctx context.Context) {
 
 func (d *objectDeleter) pass(ctx context.Context) (failed error) {
 	a := d.archive
+	if d.delayed() {
+		return nil
+	}
 	d.mu.Lock()
 	pending := maps.Clone(d.pending)
 	d.mu.Unlock()
@@ -99,7 +102,7 @@ func (d *objectDeleter) pass(ctx context.Context) (failed error) {
 			continue
 		}
 		if time.Since(checkedAt) >= ownerCheckEvery {
-			if err := a.node.checkOwner(ctx); err != nil {
+			if err := a.node.checkOwner(ctx); err != nil || d.delayed() {
 				return err
 			}
 			checkedAt = time.Now()
@@ -112,6 +115,12 @@ func (d *objectDeleter) pass(ctx context.Context) (failed error) {
 		}
 	}
 	return failed
+}
+
+// delayed reports whether the deletions must stay queued. That is not a failure.
+func (d *objectDeleter) delayed() bool {
+	keep := d.archive.node.cfg.Storage.KeepObjects
+	return keep != nil && keep()
 }
 
 // delete checks the proof of the removal. Without one, it only forgets the object.

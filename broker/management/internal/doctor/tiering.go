@@ -46,8 +46,8 @@ func (c *Cluster) explainTiering(f *Finding, p *health.Problem) {
 			"The ownership is in doubt, because " + c.Health.Node(p.Node).ObjectStore().Doubt + ".",
 			"Remote messages stay readable. Old data stays on the local disks, which can fill up, and the objects of removed messages stay in the store.",
 		}
-		f.Remedy = "If this is a test copy, leave it as it is. If no other cluster needs the objects, as after a move or the restore of a disk copy, " +
-			"run warrenctl claim_objects --force."
+		f.Remedy = "If this is a test copy, leave it as it is. If it is the original, or no other cluster needs the objects, " +
+			"as after a move or the restore of a disk copy, run warrenctl claim_objects --force."
 	case health.ObjectsNotVisible:
 		f.Evidence = []string{"It keeps " + count(sum.KeptFiles, "file") + " that a leader has uploaded, so its disk use grows."}
 		f.Remedy = "Check that object_store and object_store_endpoint name the same store as on the other nodes, and that the node may read the objects."
@@ -132,6 +132,7 @@ func (c *Cluster) notes() (texts []string) {
 			texts = append(texts, fmt.Sprintf("Queue group %d has %s left to delete. Its last error was: %s.", g.ID, count(t.Deletions, "object"), t.Error))
 		}
 	}
+	texts = append(texts, c.delayedDeletions()...)
 	if unverified > 0 {
 		texts = append(texts, fmt.Sprintf("The scrub of the object store has %.1f MiB left to verify.", float64(unverified)/(1<<20)))
 	}
@@ -145,4 +146,28 @@ func (c *Cluster) notes() (texts []string) {
 			count(former, "object"), strings.Join(formerIDs, ", ")))
 	}
 	return texts
+}
+
+// delayedDeletions returns a note if leaders keep objects because the cluster only presumes that it owns them.
+func (c *Cluster) delayedDeletions() []string {
+	var kept uint64
+	var until int64
+	for i := range c.Health.Nodes {
+		n := &c.Health.Nodes[i]
+		s := n.ObjectStore()
+		if s == nil || s.KeepUntil == 0 || s.Doubt != "" {
+			continue
+		}
+		for _, g := range c.Health.Groups {
+			if g.Leader == n.Name && g.Tiering.Deletions > 0 {
+				kept, until = kept+g.Tiering.Deletions, max(until, s.KeepUntil)
+			}
+		}
+	}
+	if kept == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("Warren keeps %s of removed messages until %s, because a reboot or an upgrade of all nodes at once looks like "+
+		"the start of a copy. If this cluster is not a copy, you can free the space now with warrenctl claim_objects --force. "+
+		"If it is a copy, stop it before that time.", count(kept, "object"), time.UnixMilli(until).UTC().Format(time.RFC3339))}
 }

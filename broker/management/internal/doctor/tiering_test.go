@@ -74,6 +74,18 @@ func TestFindingsAboutTieringHaveEvidenceAndARemedy(t *testing.T) {
 	}
 }
 
+func TestDelayedDeletionsAreNotedWithoutChangingTheVerdict(t *testing.T) {
+	for _, deletions := range []uint64{0, 2} {
+		r := diagnoseTiered(func(s []*health.ObjectStore, g *health.GroupFacts) {
+			s[0].KeepUntil, g.Tiering.Deletions = 1000, deletions
+		})
+		noted := strings.Contains(fmt.Sprint(r.Notes), "keeps 2 objects of removed messages until 1970-01-01T00:00:01Z")
+		if r.Verdict != Healthy || noted != (deletions > 0) || noted != (len(r.Notes) > 0) {
+			t.Errorf("with %d deletions, the verdict is %s, and the notes are %q", deletions, r.Verdict, r.Notes)
+		}
+	}
+}
+
 func TestLeftoverObjectsAreNotedWithoutChangingTheVerdict(t *testing.T) {
 	if r := diagnoseTiered(func(_ []*health.ObjectStore, g *health.GroupFacts) { g.Tiering.Deletions = 1 }); len(r.Notes) > 0 {
 		t.Errorf("a deletion in progress has the notes %q", r.Notes)

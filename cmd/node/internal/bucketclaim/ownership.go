@@ -10,6 +10,10 @@
 // claim at all. Each node of an owning cluster then writes its claim, so new and moved nodes need no operator. The protocol uses no
 // conditional writes. If two copies write a claim at the same time, one of them finds the other's token at its next check.
 //
+// Two starts prove nothing, because a copy looks the same: one that finds objects but no claims, and one in which every claim was only
+// watched. The cluster then uploads as usual, but deletes no object for keepTime, or until Take. That includes later objects, because an
+// original without claims may upload to the same keys.
+//
 // Ownership.writing is taken before Ownership.mu.
 package bucketclaim
 
@@ -66,8 +70,8 @@ func (e *DoubtError) Error() string {
 type Peers interface {
 	Members() []string // all nodes, including this one
 	Running() []string // without this one
-	// Standing calls Ownership.standing on a node. A node that has no Ownership has no claim.
-	Standing(ctx context.Context, node string, fresh bool) (standing, error)
+	// Standing calls Ownership.report on a node. A node that has no Ownership has no claim.
+	Standing(ctx context.Context, node string, fresh bool) (report, error)
 	// Take calls Ownership.takeOwn on a node, if that has an Ownership.
 	Take(ctx context.Context, node string) error
 }
@@ -98,14 +102,16 @@ type Ownership struct {
 	watching     bool      // whether the claim may belong to a process that still runs
 	watchedSince time.Time // the first of an unbroken series of reads
 	latest       standing
-	stored       string              // the token that the latest read has found
-	reported     map[string]standing // the latest response of each other node
-	doubt        string              // the reason of the latest DoubtError, until the cluster owns the objects
+	stored       string            // the token that the latest read has found
+	reported     map[string]report // the latest response of each other node
+	doubt        string            // the reason of the latest DoubtError, until the cluster owns the objects
+	keepUntil    int64             // as in record, but as of the latest check
+	foundEmpty   bool              // whether a check since the latest renewal has found neither claims nor objects
 }
 
 // New returns an Ownership. Call Run as well.
 func New(cfg Config) *Ownership {
-	return &Ownership{cfg: cfg, loaded: make(chan struct{}), writing: make(chan struct{}, 1), reported: make(map[string]standing)}
+	return &Ownership{cfg: cfg, loaded: make(chan struct{}), writing: make(chan struct{}, 1), reported: make(map[string]report)}
 }
 
 // Run renews the node's claim while its cluster owns the objects, until ctx ends.
@@ -135,7 +141,10 @@ func (o *Ownership) step(ctx context.Context) error {
 		if err := o.Check(ctx); err != nil {
 			return cmp.Or(saveErr, err)
 		}
-		if err := o.renew(ctx); err != nil {
+		o.mu.Lock()
+		keepUntil := o.keepUntil
+		o.mu.Unlock()
+		if err := o.renew(ctx, keepUntil); err != nil {
 			return err
 		}
 		if members := slices.Sorted(slices.Values(o.cfg.Peers.Members())); slices.Contains(members, o.cfg.Self) && !slices.Equal(members, o.pruned) {
@@ -193,6 +202,11 @@ func (o *Ownership) Check(ctx context.Context) error {
 			return err
 		}
 	}
+	if !claimed {
+		if err := o.noteIfEmpty(ctx); err != nil {
+			return err
+		}
+	}
 	// If this node's claim is gone, another cluster may just have taken all of them, which the other nodes have yet to notice.
 	count := o.poll(ctx, own != held)
 	count[own]++
@@ -202,6 +216,8 @@ func (o *Ownership) Check(ctx context.Context) error {
 	o.doubt = ""
 	if doubt, ok := errors.AsType[*DoubtError](err); ok {
 		o.doubt = doubt.Reason
+	} else if err == nil {
+		o.updateKeepUntilLocked(own)
 	}
 	return err
 }
@@ -226,11 +242,11 @@ func verdict(count map[standing]int, claimed bool) error {
 // it held its claim, which it may have lost since.
 func (o *Ownership) poll(ctx context.Context, fresh bool) map[standing]int {
 	running, members := o.cfg.Peers.Running(), o.cfg.Peers.Members()
-	standings, failures := make([]standing, len(running)), make([]error, len(running))
+	reports, failures := make([]report, len(running)), make([]error, len(running))
 	var asking sync.WaitGroup
 	for i, node := range running {
 		asking.Go(func() {
-			if standings[i], failures[i] = o.cfg.Peers.Standing(ctx, node, fresh); failures[i] != nil {
+			if reports[i], failures[i] = o.cfg.Peers.Standing(ctx, node, fresh); failures[i] != nil {
 				o.cfg.Logger.Debug("node did not report on its claim to the objects", "node", node, "error", failures[i])
 			}
 		})
@@ -238,19 +254,27 @@ func (o *Ownership) poll(ctx context.Context, fresh bool) map[standing]int {
 	asking.Wait()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	maps.DeleteFunc(o.reported, func(node string, s standing) bool {
-		return s == held || (!slices.Contains(members, node) && !slices.Contains(running, node))
+	maps.DeleteFunc(o.reported, func(node string, r report) bool {
+		return r.standing == held || r.unaware || (!slices.Contains(members, node) && !slices.Contains(running, node))
 	})
 	for i, node := range running {
 		if failures[i] == nil {
-			o.reported[node] = standings[i]
+			o.reported[node] = reports[i]
 		}
 	}
 	count := make(map[standing]int)
-	for _, s := range o.reported {
-		count[s]++
+	for _, r := range o.reported {
+		count[r.standing]++
 	}
 	return count
+}
+
+// report responds to another node's poll.
+func (o *Ownership) report(ctx context.Context, fresh bool) (report, error) {
+	s, err := o.standing(ctx, fresh)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.ownReportLocked(s), err
 }
 
 // standing returns the node's standing. Unless it is fresh, it is that of the latest read.
@@ -322,7 +346,7 @@ func (o *Ownership) deleteClaims(ctx context.Context, except []string) error {
 	return nil
 }
 
-// Take makes this cluster the owner, on an operator's word. Any other cluster with the same ID loses its claims.
+// Take makes this cluster the owner, on an operator's word, and ends the delay of deletions. Any other cluster with the same ID loses its claims.
 func (o *Ownership) Take(ctx context.Context) error {
 	nodes := o.cfg.Peers.Running()
 	results := make([]error, len(nodes))
@@ -357,6 +381,6 @@ func (o *Ownership) takeOwn(ctx context.Context) error {
 		o.stored = o.record.newest() // an unconfirmed token may be known to another copy
 		clear(o.reported)
 		o.mu.Unlock()
-		return o.renew(ctx)
+		return o.renew(ctx, 0)
 	})
 }

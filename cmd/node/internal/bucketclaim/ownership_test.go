@@ -32,10 +32,11 @@ type site struct {
 	store *memstore.Store
 	url   string
 
-	mu     sync.Mutex
-	id     string
-	silent []string // the nodes that run but do not respond
-	nodes  map[string]*machine
+	mu      sync.Mutex
+	id      string
+	silent  []string // the nodes that run but do not respond
+	unaware []string // the nodes that run a release without claims
+	nodes   map[string]*machine
 }
 
 // withSite calls f with a cluster that has been running for a while.
@@ -172,17 +173,24 @@ type peersOf struct {
 func (p peersOf) Members() []string { return p.names() }
 
 func (p peersOf) Running() []string {
-	return slices.DeleteFunc(p.names(), func(name string) bool { return name == p.self || p.ownership(name) == nil })
+	running := slices.DeleteFunc(p.names(), func(name string) bool { return name == p.self || p.ownership(name) == nil })
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return append(running, p.unaware...)
 }
 
-func (p peersOf) Standing(ctx context.Context, node string, fresh bool) (standing, error) {
+func (p peersOf) Standing(ctx context.Context, node string, fresh bool) (report, error) {
 	p.mu.Lock()
 	silent := slices.Contains(p.silent, node)
+	unaware := slices.Contains(p.unaware, node)
 	p.mu.Unlock()
-	if o := p.ownership(node); o != nil && !silent {
-		return o.standing(ctx, fresh)
+	if unaware {
+		return report{unaware: true}, nil
 	}
-	return none, errors.New("down")
+	if o := p.ownership(node); o != nil && !silent {
+		return o.report(ctx, fresh)
+	}
+	return report{}, errors.New("down")
 }
 
 func (p peersOf) Take(ctx context.Context, node string) error { return p.ownership(node).takeOwn(ctx) }

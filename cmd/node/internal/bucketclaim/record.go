@@ -33,6 +33,8 @@ type record struct {
 	// Earlier has the tokens that the node may have left in other stores, oldest first. It still holds its claim if it returns to one.
 	Earlier []string     `json:"earlier,omitempty"`
 	Former  *formerClaim `json:"former,omitempty"`
+	// KeepUntil is the time, in Unix ms, before which the cluster deletes no object. It is 0 if the ownership was not just presumed.
+	KeepUntil int64 `json:"keep_until,omitempty"`
 }
 
 func (r *record) knows(token string) bool {
@@ -77,6 +79,7 @@ func (o *Ownership) load() error {
 		r.Former = &formerClaim{Cluster: saved.Cluster, Tokens: saved.Tokens}
 	}
 	o.mu.Lock()
+	o.keepUntil = r.KeepUntil
 	o.record, o.watching = r, len(r.Tokens) > 0 && (r.Location.Mount != cfg.Location.Mount || cfg.Location.Mount == "")
 	if r.Location.Directory != cfg.Location.Directory {
 		o.latest = copied
@@ -92,13 +95,14 @@ func (o *Ownership) load() error {
 }
 
 // renew writes the node's claim. It adds a token only if the store has the newest one, so that failed writes never displace that one.
-func (o *Ownership) renew(ctx context.Context) error {
+func (o *Ownership) renew(ctx context.Context, keepUntil int64) error {
 	o.mu.Lock()
 	r, stored := o.record, o.stored
 	o.mu.Unlock()
-	changed := false
+	changed := r.KeepUntil != keepUntil
+	r.KeepUntil = keepUntil
 	if url := o.cfg.Store.URL(); url != r.Store || stored == "" { // a store without the claim may be another endpoint with the same URL
-		changed = r.keepTokens() || url != r.Store
+		changed = r.keepTokens() || url != r.Store || changed
 		r.Store = url
 	}
 	if newest := r.newest(); newest == stored || newest == "" || r.Location != o.cfg.Location {
@@ -111,14 +115,14 @@ func (o *Ownership) renew(ctx context.Context) error {
 		}
 	}
 	o.mu.Lock()
-	o.record, o.watching = r, false
+	o.record, o.watching, o.keepUntil = r, false, keepUntil
 	o.mu.Unlock()
 	if err := objectstore.Write(ctx, o.cfg.Store, claimKey(o.cluster, o.cfg.Self), []byte(r.newest())); err != nil {
 		return err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.latest, o.doubt = held, ""
+	o.latest, o.doubt, o.foundEmpty = held, "", false
 	return nil
 }
 

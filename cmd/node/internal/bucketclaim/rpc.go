@@ -17,7 +17,8 @@ const (
 	freshTimeout    = 5 * time.Second
 )
 
-// Register adds the Ownership's service to a node's gRPC server.
+// Register adds the Ownership's service to a node's gRPC server. A node without an object store registers a nil Ownership, so that
+// only an older release lacks the service.
 func (o *Ownership) Register(s grpc.ServiceRegistrar) {
 	nodepb.RegisterBucketClaimsServer(s, server{ownership: o})
 }
@@ -28,15 +29,21 @@ type server struct {
 }
 
 func (s server) Standing(ctx context.Context, request *nodepb.ClaimStandingRequest) (*nodepb.ClaimStandingReply, error) {
-	standing, err := s.ownership.standing(ctx, request.Fresh)
-	return &nodepb.ClaimStandingReply{Standing: standing}, err
+	if s.ownership == nil {
+		return new(nodepb.ClaimStandingReply), nil
+	}
+	r, err := s.ownership.report(ctx, request.Fresh)
+	return &nodepb.ClaimStandingReply{Standing: r.standing, KeepUntil: r.keepUntil}, err
 }
 
 func (s server) Take(ctx context.Context, _ *nodepb.ClaimTakeRequest) (*nodepb.ClaimTakeReply, error) {
+	if s.ownership == nil {
+		return new(nodepb.ClaimTakeReply), nil
+	}
 	return new(nodepb.ClaimTakeReply), s.ownership.takeOwn(ctx)
 }
 
-// Cluster implements Peers with gRPC. A node of an older release, or without an object store, lacks the service.
+// Cluster implements Peers with gRPC.
 type Cluster struct {
 	MemberIDs, RunningIDs func() []string
 	Conn                  func(serverID string) (*grpc.ClientConn, error)
@@ -49,10 +56,10 @@ func (c Cluster) Members() []string { return c.MemberIDs() }
 func (c Cluster) Running() []string { return c.RunningIDs() }
 
 // Standing implements Peers.
-func (c Cluster) Standing(ctx context.Context, node string, fresh bool) (standing, error) {
+func (c Cluster) Standing(ctx context.Context, node string, fresh bool) (report, error) {
 	conn, err := c.Conn(node)
 	if err != nil {
-		return none, err
+		return report{}, err
 	}
 	timeout := standingTimeout
 	if fresh {
@@ -61,7 +68,7 @@ func (c Cluster) Standing(ctx context.Context, node string, fresh bool) (standin
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	reply, err := nodepb.NewBucketClaimsClient(conn).Standing(ctx, &nodepb.ClaimStandingRequest{Fresh: fresh})
-	return reply.GetStanding(), unlessUnimplemented(err)
+	return report{standing: reply.GetStanding(), keepUntil: reply.GetKeepUntil(), unaware: status.Code(err) == codes.Unimplemented}, unlessUnimplemented(err)
 }
 
 // Take implements Peers.

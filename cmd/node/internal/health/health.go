@@ -153,6 +153,9 @@ func (c *Checker) objectStore() *model.ObjectStore {
 	}
 	s := c.cfg.ObjectStore.Status()
 	r := &model.ObjectStore{URL: s.URL, Checked: s.Checked, Doubt: c.cfg.Claim.Doubt()}
+	if until := c.cfg.Claim.KeepUntil(); !until.IsZero() {
+		r.KeepUntil = until.UnixMilli()
+	}
 	if s.Cause != "" {
 		r.Cause, r.Text, r.Detail, r.Since = string(s.Cause), s.Cause.Text(), s.Detail, s.Since.UnixMilli()
 	}
