@@ -35,8 +35,8 @@ func TestCopiesAreSpreadOverAllGroups(t *testing.T) {
 	engines.add(1, 1, nil, nil)
 	d := NewDefinitions(DefinitionsConfig{Meta: grouped{definedHere{topology.New()}, groups}, Engines: engines, GroupSize: 3})
 	place, got := d.PlaceCopies(t.Context(), topology.New()), make(map[uint64]int)
-	for range 8 {
-		group, err := place(&topology.Queue{VHost: "/", Arguments: topology.Arguments{"x-queue-leader-locator": "client-local"}})
+	for source := range uint64(8) {
+		group, err := place(&topology.Queue{VHost: "/", Group: 1 + source, Arguments: topology.Arguments{"x-queue-leader-locator": "client-local"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,5 +44,34 @@ func TestCopiesAreSpreadOverAllGroups(t *testing.T) {
 	}
 	if want := map[uint64]int{1: 2, 2: 2, 3: 2, 4: 2}; !maps.Equal(got, want) {
 		t.Errorf("queues per group: %v, want %v", got, want)
+	}
+}
+
+func TestCopiesShareAGroupIfTheirSourcesDo(t *testing.T) {
+	declare := func(top *topology.Topology, name string, group uint64) *topology.Queue {
+		r, err := top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: group}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Queue
+	}
+	primary, own := topology.New(), topology.New()
+	declare(primary, "copied", 7)
+	declare(own, "copied", 3)
+	added := []*topology.Queue{declare(primary, "a", 8), declare(primary, "b", 7), declare(primary, "c", 9), declare(primary, "d", 8)}
+	groups := []meta.GroupInfo{{ID: 1, Size: 3}, {ID: 2, Size: 3}, {ID: 3, Size: 3}}
+	engines := &Engines{LeaderOf: func(uint64) (string, bool) { return "a", true }}
+	engines.add(1, 1, nil, nil)
+	d := NewDefinitions(DefinitionsConfig{Meta: grouped{definedHere{own}, groups}, Engines: engines, GroupSize: 3})
+	place, got := d.PlaceCopies(t.Context(), primary), make(map[string]uint64)
+	for _, q := range added {
+		group, err := place(q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got[q.Name] = group
+	}
+	if want := map[string]uint64{"a": 1, "b": 3, "c": 2, "d": 1}; !maps.Equal(got, want) {
+		t.Errorf("groups: %v, want %v", got, want)
 	}
 }
