@@ -340,22 +340,25 @@ type StandbyReply struct {
 	PieceBytes uint64 `protobuf:"varint,6,opt,name=piece_bytes,json=pieceBytes,proto3" json:"piece_bytes,omitempty"` // the size of the whole piece
 	Piece      []byte `protobuf:"bytes,7,opt,name=piece,proto3" json:"piece,omitempty"`
 	// In the last reply to a step.
-	SelectedBytes uint64        `protobuf:"varint,8,opt,name=selected_bytes,json=selectedBytes,proto3" json:"selected_bytes,omitempty"`
-	Epoch         uint64        `protobuf:"varint,9,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Frozen        bool          `protobuf:"varint,10,opt,name=frozen,proto3" json:"frozen,omitempty"`
-	Damaged       bool          `protobuf:"varint,11,opt,name=damaged,proto3" json:"damaged,omitempty"`
-	Index         uint64        `protobuf:"varint,12,opt,name=index,proto3" json:"index,omitempty"`
-	Level         uint64        `protobuf:"varint,13,opt,name=level,proto3" json:"level,omitempty"`
-	Prepared      uint64        `protobuf:"varint,14,opt,name=prepared,proto3" json:"prepared,omitempty"`
-	StoredBytes   uint64        `protobuf:"varint,15,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
-	HasRetained   bool          `protobuf:"varint,16,opt,name=has_retained,json=hasRetained,proto3" json:"has_retained,omitempty"`
-	LostRetained  uint64        `protobuf:"varint,17,opt,name=lost_retained,json=lostRetained,proto3" json:"lost_retained,omitempty"`
-	Last          *StandbyPoint `protobuf:"bytes,18,opt,name=last,proto3" json:"last,omitempty"`
-	OtherHistory  bool          `protobuf:"varint,19,opt,name=other_history,json=otherHistory,proto3" json:"other_history,omitempty"`
-	Unfinished    uint64        `protobuf:"varint,20,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
-	LostQueues    uint64        `protobuf:"varint,21,opt,name=lost_queues,json=lostQueues,proto3" json:"lost_queues,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SelectedBytes  uint64        `protobuf:"varint,8,opt,name=selected_bytes,json=selectedBytes,proto3" json:"selected_bytes,omitempty"`
+	Epoch          uint64        `protobuf:"varint,9,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Frozen         bool          `protobuf:"varint,10,opt,name=frozen,proto3" json:"frozen,omitempty"`
+	Damaged        bool          `protobuf:"varint,11,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	Index          uint64        `protobuf:"varint,12,opt,name=index,proto3" json:"index,omitempty"`
+	Level          uint64        `protobuf:"varint,13,opt,name=level,proto3" json:"level,omitempty"`
+	Prepared       uint64        `protobuf:"varint,14,opt,name=prepared,proto3" json:"prepared,omitempty"`
+	StoredBytes    uint64        `protobuf:"varint,15,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	HasRetained    bool          `protobuf:"varint,16,opt,name=has_retained,json=hasRetained,proto3" json:"has_retained,omitempty"`
+	LostRetained   uint64        `protobuf:"varint,17,opt,name=lost_retained,json=lostRetained,proto3" json:"lost_retained,omitempty"`
+	Last           *StandbyPoint `protobuf:"bytes,18,opt,name=last,proto3" json:"last,omitempty"`
+	OtherHistory   bool          `protobuf:"varint,19,opt,name=other_history,json=otherHistory,proto3" json:"other_history,omitempty"`
+	Unfinished     uint64        `protobuf:"varint,20,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	LostQueues     uint64        `protobuf:"varint,21,opt,name=lost_queues,json=lostQueues,proto3" json:"lost_queues,omitempty"`
+	TieredBytes    uint64        `protobuf:"varint,22,opt,name=tiered_bytes,json=tieredBytes,proto3" json:"tiered_bytes,omitempty"` // part of stored_bytes, or of the selected messages
+	OffloadedBytes uint64        `protobuf:"varint,23,opt,name=offloaded_bytes,json=offloadedBytes,proto3" json:"offloaded_bytes,omitempty"`
+	SharedBytes    uint64        `protobuf:"varint,24,opt,name=shared_bytes,json=sharedBytes,proto3" json:"shared_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StandbyReply) Reset() {
@@ -535,6 +538,27 @@ func (x *StandbyReply) GetLostQueues() uint64 {
 	return 0
 }
 
+func (x *StandbyReply) GetTieredBytes() uint64 {
+	if x != nil {
+		return x.TieredBytes
+	}
+	return 0
+}
+
+func (x *StandbyReply) GetOffloadedBytes() uint64 {
+	if x != nil {
+		return x.OffloadedBytes
+	}
+	return 0
+}
+
+func (x *StandbyReply) GetSharedBytes() uint64 {
+	if x != nil {
+		return x.SharedBytes
+	}
+	return 0
+}
+
 type StandbyResults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*StandbyResult       `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -697,7 +721,7 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x12\x1f\n" +
 	"\vdead_letter\x18\x04 \x01(\x04R\n" +
 	"deadLetter\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\fR\x04rest\"\x9f\x05\n" +
+	"\x04rest\x18\x05 \x01(\fR\x04rest\"\x8e\x06\n" +
 	"\fStandbyReply\x12\x12\n" +
 	"\x04more\x18\x01 \x01(\bR\x04more\x128\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\x12\x18\n" +
@@ -724,7 +748,10 @@ const file_standby_groups_proto_rawDesc = "" +
 	"unfinished\x18\x14 \x01(\x04R\n" +
 	"unfinished\x12\x1f\n" +
 	"\vlost_queues\x18\x15 \x01(\x04R\n" +
-	"lostQueues\"D\n" +
+	"lostQueues\x12!\n" +
+	"\ftiered_bytes\x18\x16 \x01(\x04R\vtieredBytes\x12'\n" +
+	"\x0foffloaded_bytes\x18\x17 \x01(\x04R\x0eoffloadedBytes\x12!\n" +
+	"\fshared_bytes\x18\x18 \x01(\x04R\vsharedBytes\"D\n" +
 	"\x0eStandbyResults\x122\n" +
 	"\aresults\x18\x01 \x03(\v2\x18.warren.v1.StandbyResultR\aresults\"\xba\x01\n" +
 	"\rStandbyResult\x12\x16\n" +

@@ -49,6 +49,7 @@ const (
 	stepSetDelivery
 	stepSetOffsets
 	stepCountTrimmed
+	stepAddShared
 )
 
 // maxMirroredNumber leaves room for the numbers that a copy assigns after a promotion.
@@ -60,7 +61,8 @@ func (mirror) command() {}
 func (c mirror) Level() uint64 { return stepLevel(c.step) }
 
 func stepLevel(step mirrorStep) uint64 {
-	if _, is := step.(*countTrimmed); is {
+	switch step.(type) {
+	case *countTrimmed, *addShared:
 		return level.Sixth
 	}
 	return level.Fifth
@@ -83,6 +85,8 @@ func (r *reader) mirrorStep() mirrorStep {
 	switch r.Byte() {
 	case stepAddMessages:
 		return r.addMessages()
+	case stepAddShared:
+		return r.addShared()
 	case stepCovering:
 		return r.covering()
 	case stepKeepLive:
@@ -178,13 +182,10 @@ type MirrorBuilder struct {
 	commands  []Command
 	stepBytes int
 	messages  Builder
-	sections  map[ID]mirrorSection
+	pieces    map[ID]int // the pieces with messages for one queue
 	crowded   bool
 	strings   MessageReader
 }
-
-// mirrorSection describes the section with one queue's messages.
-type mirrorSection struct{ index, ordinals, pieces uint32 }
 
 // Add checks an untrusted piece and copies it into the batch, which must not be full. After an error, the builder must not be used.
 func (b *MirrorBuilder) Add(to ID, piece []byte) error {
@@ -195,7 +196,7 @@ func (b *MirrorBuilder) Add(to ID, piece []byte) error {
 	r := newReader(head)
 	written := uint64(r.Byte())
 	c := mirror{queue: to, step: r.mirrorStep()}
-	if written != c.Level() || to == 0 || len(piece) > MaxBatchBytes/2 {
+	if _, shared := c.step.(*addShared); shared || written != c.Level() || to == 0 || len(piece) > MaxBatchBytes/2 {
 		return malformed("head of a piece")
 	}
 	size := len(head) - r.Len()
@@ -214,41 +215,51 @@ func (b *MirrorBuilder) Add(to ID, piece []byte) error {
 	return nil
 }
 
-func (b *MirrorBuilder) addMessages(c *mirror, step *addMessages, encoded []byte) error {
-	section, ok := b.sections[c.queue]
-	if !ok { // Builder keeps the messages for one queue in one section, and numbers the sections in the order of their first messages
-		section.index = uint32(len(b.sections))
-	}
-	c.section, c.first = section.index, section.ordinals
-	to := []ID{c.queue}
+func (b *MirrorBuilder) addMessages(c *mirror, step *addMessages, encoded []byte) (err error) {
+	to, ordinals := []ID{c.queue}, uint32(0)
 	for _, span := range step.spans {
 		for left := int(span.count); left > 0; {
-			var raw rawMessage
-			if !raw.parse(encoded) {
-				return malformed("message of a piece")
+			var m Message
+			if m, encoded, err = b.readMessage(encoded); err != nil {
+				return err
 			}
-			m := b.strings.withStrings(&raw)
-			if b.Readdress != nil && len(m.Extensions) > 0 {
-				m.Extensions = b.Readdress(m.Extensions)
-			}
-			if err := m.Validate(); err != nil {
-				return fmt.Errorf("%w: %w", ErrMalformed, err)
-			}
-			if left -= m.Ordinals(); left < 0 || (m.IsSubBatch() && step.kind != queuedList) || len(m.Blind) > maxPieceOrdinals {
+			if left -= m.Ordinals(); left < 0 || (m.IsSubBatch() && step.kind != queuedList) {
 				return malformed("message that does not fit its place in a piece")
 			}
 			b.messages.Add(to, &m)
-			encoded = encoded[raw.end:]
 		}
-		section.ordinals += span.count
+		ordinals += span.count
 	}
 	if len(encoded) > 0 {
 		return malformed("bytes after the messages of a piece")
 	}
-	section.pieces++
-	b.crowded = b.crowded || section.pieces >= maxPiecesPerSection
-	put(&b.sections, c.queue, section)
+	c.section = b.lastSection()
+	c.first = b.messages.sections[c.section].count - ordinals
+	put(&b.pieces, c.queue, b.pieces[c.queue]+1)
+	b.crowded = b.crowded || b.pieces[c.queue] >= maxPiecesPerSection
 	return nil
+}
+
+// lastSection returns the section of the last message. Builder keeps consecutive messages for the same queues in one section.
+func (b *MirrorBuilder) lastSection() uint32 { return b.messages.placed[b.messages.Len()-1].section }
+
+// readMessage checks and readdresses the first of a piece's messages.
+func (b *MirrorBuilder) readMessage(encoded []byte) (m Message, rest []byte, err error) {
+	var raw rawMessage
+	if !raw.parse(encoded) {
+		return m, nil, malformed("message of a piece")
+	}
+	m = b.strings.withStrings(&raw)
+	if b.Readdress != nil && len(m.Extensions) > 0 {
+		m.Extensions = b.Readdress(m.Extensions)
+	}
+	if err := m.Validate(); err != nil {
+		return m, nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	if len(m.Blind) > maxPieceOrdinals {
+		return m, nil, malformed("BCC keys of a message in a piece")
+	}
+	return m, encoded[raw.end:], nil
 }
 
 // Bytes returns the approximate size of the batch.
@@ -266,7 +277,7 @@ func (b *MirrorBuilder) Seal(epoch uint64) []byte {
 		messages = b.messages.SealCarried()
 	}
 	batch := EncodeMixed(messages, slices.Insert(b.commands, 0, Command(Mirroring{Epoch: epoch}))...)
-	b.commands, b.stepBytes, b.sections, b.crowded = nil, 0, nil, false
+	b.commands, b.stepBytes, b.pieces, b.crowded = nil, 0, nil, false
 	return batch
 }
 

@@ -187,10 +187,12 @@ type site struct {
 	groups []*siteGroup
 	shift  ID
 	epoch  uint64
+	saved  uint64 // the last result of ShareMessages
 
 	// These fields shape the rounds of a primary.
 	share              uint64
 	early, streamsOnly bool
+	separate           bool // no shared pieces
 }
 
 func newSite(t testing.TB, now *time.Time, groups int, shift ID, queues []Settings) *site {
@@ -250,6 +252,9 @@ func (s *site) capture(to *site, since []uint64, between func()) (pieces []siteP
 				_, err = recordings[i].Select(id, copyGroup.state.PositionOf(copyGroup.state.Queue(copyID)))
 			}
 		}
+		if !s.separate {
+			s.saved = recordings[i].ShareMessages()
+		}
 		for more := 1; err == nil && more > 0 && !s.early; {
 			more, err = recordings[i].AdditionsUpTo(cmp.Or(s.share, math.MaxUint64), g, emit)
 		}
@@ -279,7 +284,9 @@ func (s *site) write(pieces ...sitePiece) (statuses []Status) {
 			}
 		}
 		for _, p := range pieces {
-			if target, id := s.find(p.queue); target == g {
+			if sources := SharedPieceQueues(p.data); sources != nil {
+				s.addShared(&b, g, sources, p)
+			} else if target, id := s.find(p.queue); target == g {
 				if err := b.Add(id, p.data); err != nil {
 					g.t.Fatalf("piece %x: %v", p.data, err)
 				}
@@ -293,6 +300,22 @@ func (s *site) write(pieces ...sitePiece) (statuses []Status) {
 		}
 	}
 	return statuses
+}
+
+// addShared adds a shared piece for those of its queues that are in g.
+func (s *site) addShared(b *MirrorBuilder, g *siteGroup, sources []ID, p sitePiece) {
+	to := make([]ID, len(sources))
+	for i, source := range sources {
+		if target, id := s.find(source - sources[0] + p.queue); target == g {
+			to[i] = id
+		}
+	}
+	if slices.Max(to) == 0 {
+		return
+	}
+	if err := b.AddShared(to, p.data); err != nil {
+		g.t.Fatalf("piece %x: %v", p.data, err)
+	}
 }
 
 // mustWrite is like write, but every piece must be applied.

@@ -136,13 +136,7 @@ func (c *addMessages) sectionFor(q *Queue, m moment, command *mirror) *Section {
 	for i := range c.spans {
 		end += uint64(c.spans[i].count)
 	}
-	ordered := func(l *list) bool { // see reader.run
-		if l == nil || len(l.chunks) == 0 {
-			return true
-		}
-		r := l.lastRun()
-		return r.index != m.index || r.ordinal+r.count <= section.First+command.first
-	}
+	ordered := func(l *list) bool { return l.endsBefore(m.index, section.First+command.first) }
 	switch {
 	case len(section.Queues) != 1, section.Queues[0] != q.id, end > uint64(section.Count), section.SubBatches && !q.settings.Stream:
 		return nil
@@ -150,6 +144,16 @@ func (c *addMessages) sectionFor(q *Queue, m moment, command *mirror) *Section {
 		return nil
 	}
 	return section
+}
+
+// endsBefore reports whether a run that starts at the given message of the current entry may follow the list's runs; see reader.run. The
+// list may be nil.
+func (l *list) endsBefore(index uint64, ordinal uint32) bool {
+	if l == nil || len(l.chunks) == 0 {
+		return true
+	}
+	r := l.lastRun()
+	return r.index != index || r.ordinal+r.count <= ordinal
 }
 
 // load stores the messages with numbers above have. The first span starts at message i of the section.

@@ -63,6 +63,20 @@ func (s *State) StoredBytes() uint64 {
 	return bytes
 }
 
+// TieredBytes returns the part of StoredBytes that belongs to tiered streams, and the part of that which is in the object store.
+func (s *State) TieredBytes() (bytes, offloaded uint64) {
+	if s.segments.Last == 0 {
+		return 0, 0
+	}
+	for _, q := range s.holding {
+		if _, remote := q.Offloaded(); remote > 0 || q.settings.Local.Set() {
+			size := q.Bytes() + storedMessageBytes*q.Messages()
+			bytes, offloaded = bytes+size, offloaded+share(size, 0, remote, max(q.Bytes(), 1))
+		}
+	}
+	return bytes, offloaded
+}
+
 // ErrCopyAhead means that the copy of a queue has numbers that its source has not assigned.
 var ErrCopyAhead = errors.New("the copy is ahead of its source")
 
@@ -82,8 +96,10 @@ type Recording struct {
 	recordedBytes int        // memory of the added messages
 	copiedBytes   int        // memory of the rest
 
-	selected []*recordedQueue
-	unsent   []*recordedQueue // the selected queues with additions that are not emitted yet
+	selected    []*recordedQueue
+	unsent      []*recordedQueue // the selected queues with additions that are not emitted yet, except those in shared
+	shared      sharedAdditions
+	tieredBytes uint64
 }
 
 // recordedQueue is one queue of a Recording.
@@ -235,5 +251,12 @@ func (r *Recording) Select(id ID, p Position) (bytes uint64, err error) {
 	if q.copy.last != q.cut.last {
 		r.unsent = append(r.unsent, q)
 	}
-	return q.copy.bytes + storedMessageBytes*q.copy.messages, nil
+	bytes = q.copy.bytes + storedMessageBytes*q.copy.messages
+	if q.start.settings.Local.Set() || slices.ContainsFunc(q.start.segments, func(s Segment) bool { return s.Offloaded }) {
+		r.tieredBytes += bytes
+	}
+	return bytes, nil
 }
+
+// TieredBytes returns the part of Select's results that belongs to tiered streams.
+func (r *Recording) TieredBytes() uint64 { return r.tieredBytes }

@@ -41,9 +41,15 @@ func (r *Recording) Additions(bodies RecordedBodies, emit func(id ID, piece []by
 }
 
 // AdditionsUpTo is like Additions, but stops each queue after about share bytes, or one message. It returns the number of queues that have
-// more, with which the next call continues. The queues that fit in their share come first.
+// more, with which the next call continues. The queues that fit in their share come first. After ShareMessages, the queues that share
+// messages have one share together.
 func (r *Recording) AdditionsUpTo(share uint64, bodies RecordedBodies, emit func(id ID, piece []byte) error) (unfinished int, err error) {
 	w := additionWriter{log: logReader{bodies: bodies}, emit: emit, share: share}
+	finished, err := r.shared.write(share, &w.log, emit)
+	if err != nil {
+		return 0, err
+	}
+	r.unsent = append(r.unsent, finished...)
 	slices.SortStableFunc(r.unsent, func(a, b *recordedQueue) int { return cmp.Compare(min(a.copy.bytes, share), min(b.copy.bytes, share)) })
 	for queues := r.unsent; len(queues) > 0; {
 		n := smallQueues(queues, share)
@@ -53,7 +59,7 @@ func (r *Recording) AdditionsUpTo(share uint64, bodies RecordedBodies, emit func
 		queues = queues[n:]
 	}
 	r.unsent = slices.DeleteFunc(r.unsent, func(q *recordedQueue) bool { return q.copy.last == q.cut.last })
-	return len(r.unsent), nil
+	return len(r.unsent) + len(r.shared.queues), nil
 }
 
 // smallQueues returns how many queues from the start of the list fit in prefetchBytes with their shares, but at least 1.

@@ -12,4 +12,6 @@ var (
 	ErrRisky = errors.New("both the earlier and the present settings of a queue could discard messages")
 	// ErrNoSpace means that a disk alarm keeps a standby from storing messages.
 	ErrNoSpace = errors.New("the standby has a disk alarm; if it lasts, add disk space or reduce the data on the primary")
+	// ErrNoMemory means that a memory alarm keeps a standby from storing messages.
+	ErrNoMemory = errors.New("the standby has a memory alarm; if it lasts, add memory or reduce the messages on the primary")
 )

@@ -33,7 +33,9 @@ type GroupStatus struct {
 	Prepared  int // number of unfinished parts of transactions
 	Positions []QueuePosition
 
-	Bytes        uint64 // the size of all messages
+	Bytes        uint64 // the size of all messages, counted once per queue
+	Tiered       uint64 // the part of Bytes in tiered streams
+	Offloaded    uint64 // the part of Tiered in the object store
 	LostQueues   int    // see queue.State.LostQueues
 	HasRetained  bool   // the group has ever stored a retained MQTT message
 	LostRetained uint64 // the number of those that it has lost
@@ -53,8 +55,8 @@ type Capture interface {
 	// that was prepared by then. It checks that the group's history contains the given entry.
 	Cut(ctx context.Context, copied lineage.Point) (Cut, error)
 	// Select names the queues to send, which are among Cut.Changed, with the positions of their copies. A zero position means that nothing
-	// was copied. It returns the approximate size of the additions.
-	Select(ctx context.Context, queues []QueuePosition) (bytes uint64, err error)
+	// was copied. It may be called only once.
+	Select(ctx context.Context, queues []QueuePosition) (Backlog, error)
 	// Additions emits what the copies lack: the messages that were live at the start or appended before the cut. Any prefix of the
 	// pieces is safe to apply. Each queue emits about share bytes at most. The result is the number of queues that have more, with
 	// which the next call continues. The log is released once there are none.
@@ -64,6 +66,13 @@ type Capture interface {
 	// after the additions of all groups. Unless early is NotEarly, it emits those removals instead, without any additions before.
 	Removals(early Early, emit Emit) error
 	Close()
+}
+
+// Backlog estimates the size of the additions.
+type Backlog struct {
+	Bytes  uint64 // as they are sent and stored
+	Shared uint64 // how much larger Bytes would be if it counted a message once per queue
+	Tiered uint64 // the part of Bytes in tiered streams
 }
 
 // Cut describes a group's changes up to the cut.
@@ -77,7 +86,7 @@ type Cut struct {
 }
 
 // Emit sends one piece of a queue's changes, and does not retain it. A piece has about PieceBytes at most, unless it holds one larger
-// message. It names no queue itself.
+// message. It names no queue itself, unless it is a shared piece (see queue.SharedPieceQueues), which is emitted for its first queue.
 type Emit func(id queue.ID, piece []byte) error
 
 // PieceBytes is the usual limit for the size of a piece.
@@ -141,6 +150,8 @@ const MaxCursorBytes = 1 << 20
 type Writer interface {
 	// Write takes an untrusted piece for the standby's queue with the given ID, and does not retain it.
 	Write(ctx context.Context, to Target, piece []byte) error
+	// WriteShared is like Write for a shared piece. It takes the copies of the queues that queue.SharedPieceQueues lists.
+	WriteShared(ctx context.Context, to []Target, piece []byte) error
 	// Flush returns when all pieces are committed.
 	Flush(ctx context.Context) error
 	// Close releases the memory of the writer.

@@ -35,7 +35,7 @@ type Ask struct {
 	Base  string `json:"base,omitempty"`
 }
 
-// Early selects removals that a standby without disk space applies before the additions.
+// Early selects removals that a standby without disk space or memory applies before the additions.
 type Early uint8
 
 // The values of Early.
@@ -81,8 +81,10 @@ type Header struct {
 	// A primary sets the remaining fields from level 6.
 	History      map[uint64]lineage.Point `json:"history,omitempty"` // the last entry of each group at the cut; key 0 is the meta group
 	LostRetained uint64                   `json:"lost_retained,omitempty"`
-	Stored       *uint64                  `json:"stored,omitempty"` // the size of all its messages
-	Early        Early                    `json:"early,omitempty"`  // the round has only definitions and these removals
+	Stored       *uint64                  `json:"stored,omitempty"`        // the size of all its messages, counted once per queue
+	Shared       uint64                   `json:"shared,omitempty"`        // see Backlog.Shared
+	TieredCopied uint64                   `json:"tiered_copied,omitempty"` // the part of Stored in tiered streams that the standby already has
+	Early        Early                    `json:"early,omitempty"`         // the round has only definitions and these removals
 }
 
 // End is the last frame of a request or a response.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
@@ -72,13 +73,27 @@ func (c *copier) applyFrame(ctx context.Context, h round.Header, f round.Frame) 
 	case f.Kind == round.KindPart && f.Key < uint64(len(c.parts)):
 		return c.parts[f.Key].Apply(ctx, f.Data)
 	case f.Kind == round.KindAddition, f.Kind == round.KindRemoval:
+		return c.writePiece(ctx, f)
+	}
+	return fmt.Errorf("%w: unexpected frame of kind %d with key %d", round.ErrMalformed, f.Kind, f.Key)
+}
+
+func (c *copier) writePiece(ctx context.Context, f round.Frame) (err error) {
+	sources := queue.SharedPieceQueues(f.Data)
+	if sources == nil {
 		target, err := c.queues.target(f.Key)
 		if err != nil {
 			return err
 		}
 		return c.writer.Write(ctx, target, f.Data)
 	}
-	return fmt.Errorf("%w: unexpected frame of kind %d with key %d", round.ErrMalformed, f.Kind, f.Key)
+	targets := make([]round.Target, len(sources))
+	for i, id := range sources {
+		if targets[i], err = c.queues.target(uint64(id)); err != nil {
+			return err
+		}
+	}
+	return c.writer.WriteShared(ctx, targets, f.Data)
 }
 
 func (c *copier) importDefinitions(ctx context.Context, h round.Header, data []byte) error {

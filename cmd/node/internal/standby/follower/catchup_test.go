@@ -125,6 +125,10 @@ func TestAFullStandbyKeepsItsRecoveryPointIfThePrimaryWouldNotFit(t *testing.T) 
 		"the primary has grown":           func(w *world) { w.primaryBytes, w.lackingBytes = 1000*mib, 1000*mib },
 		"the primary has removed nothing": func(w *world) { w.primaryBytes = 200 * mib },
 		"other files fill the disk":       func(w *world) { w.shortage = 1000 * mib },
+		"the removed messages are offloaded": func(w *world) {
+			w.primaryBytes, w.lackingBytes = 100*mib, 10*mib
+			w.tiered = tieredBytes{primary: 100 * mib, standby: 100 * mib, lacking: 10 * mib, offloaded: 50 * mib}
+		},
 	} {
 		following(t, func(w *world) {
 			w.turnOver()
@@ -135,6 +139,39 @@ func TestAFullStandbyKeepsItsRecoveryPointIfThePrimaryWouldNotFit(t *testing.T) 
 			}
 		})
 	}
+}
+
+func TestAStandbyRemovesEarlyIfThatMakesRoom(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"a memory alarm": func(w *world) { w.noSpace, w.noMemory = false, true },
+		"a fanout that fits because it is stored once": func(w *world) {
+			w.primaryBytes, w.lackingBytes, w.sharedBytes = 1200*mib, 1200*mib, 1100*mib
+		},
+		"a queue beside an unchanged tiered stream": func(w *world) {
+			w.primaryBytes, w.standbyBytes = 1100*mib, 1100*mib
+			w.tiered = tieredBytes{primary: 1000 * mib, standby: 1000 * mib, offloaded: 900 * mib}
+		},
+	} {
+		following(t, func(w *world) {
+			w.turnOver()
+			w.set(func() { change(w) })
+			if steps := w.sleep(time.Minute); !strings.Contains(steps, "remove early") || !w.standby.Get().Progress.GivenUp {
+				t.Errorf("%s: %+v after the steps %.500s", name, w.standby.Get().Progress, steps)
+			}
+		})
+	}
+}
+
+func TestAMemoryAlarmKeepsTheRecoveryPointIfThePrimaryHasMoreToIndex(t *testing.T) {
+	following(t, func(w *world) {
+		w.set(func() {
+			w.noMemory, w.standbyBytes, w.primaryBytes, w.lackingBytes, w.sharedBytes = true, 100*mib, 1200*mib, 1200*mib, 1100*mib
+		})
+		w.sleep(time.Minute)
+		if p := w.standby.Get().Progress; p.GivenUp || !strings.Contains(p.Error, "memory alarm") {
+			t.Errorf("the progress is %+v", p)
+		}
+	})
 }
 
 func TestARiskyChangeOfDefinitionsGivesUpTheRecoveryPointForItsRound(t *testing.T) {

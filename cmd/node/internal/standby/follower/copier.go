@@ -81,7 +81,7 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 	c.cfg.BeginRound(header.Bytes)
 	c.space.observe(header, c.queues.stored)
 	if complete, err = c.apply(ctx, header); err != nil {
-		c.space.blocked = errors.Is(err, round.ErrNoSpace)
+		c.space.failure = err
 		return false, err
 	}
 	next := c.progress
@@ -96,7 +96,7 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 func (c *copier) ask(ctx context.Context) (round.Header, io.ReadCloser, error) {
 	request := c.newRequest()
 	request.Definitions, request.Since, request.History = c.definitions.digest(), c.since, c.progress.History
-	request.Early = c.space.next(c.queues.stored, c.cfg.DiskShortage())
+	request.Early = c.space.next(c.queues.stored.all, c.cfg.DiskShortage())
 	c.queues.describe(request)
 	for _, part := range c.parts {
 		cursor, err := part.Cursor(ctx)
@@ -181,7 +181,7 @@ func (c *copier) begin(ctx context.Context, h round.Header) error {
 		return nil
 	}
 	if givesUp {
-		c.cfg.Logger.Warn("giving up the recovery point: the disk has no room to catch up before the primary's removals are applied",
+		c.cfg.Logger.Warn("giving up the recovery point: the standby has no room to catch up before the primary's removals are applied",
 			"recovery_point", next.Point, "bytes_left", h.Bytes)
 	}
 	next.RecoveryEpochs, next.BytesLeft, next.GivenUp = h.RecoveryEpochs, &h.Bytes, next.GivenUp || givesUp

@@ -50,7 +50,13 @@ type world struct {
 	noSpace                                  bool
 	primaryBytes, standbyBytes, lackingBytes uint64 // in each group
 	shortage                                 uint64
+	noMemory                                 bool
+	sharedBytes                              uint64 // part of lackingBytes
+	tiered                                   tieredBytes
 }
+
+// tieredBytes are the parts of a group's sizes that belong to tiered streams. The offloaded part is the standby's.
+type tieredBytes struct{ primary, standby, lacking, offloaded uint64 }
 
 // run runs a test in virtual time. The follower starts with the first call of world.sleep.
 func run(t *testing.T, test func(*world)) {
@@ -177,6 +183,7 @@ func (g groups) Start(_ context.Context, group, _ uint64) (round.Capture, error)
 func (g groups) Status(_ context.Context, group, _ uint64) (s round.GroupStatus, _ error) {
 	s.Epoch, s.Frozen, s.Positions = g.w.standby.Get().Epoch, true, []round.QueuePosition{{Queue: queue.ID(group)}}
 	g.w.set(func() { s.Damaged, s.Bytes, s.LostRetained = g.w.damaged, g.w.standbyBytes, g.w.lostRetained })
+	g.w.set(func() { s.Tiered, s.Offloaded = g.w.tiered.standby, g.w.tiered.offloaded })
 	return s, nil
 }
 
@@ -199,7 +206,9 @@ type capture struct {
 
 func (c capture) Started() (s round.GroupStatus) {
 	s.Epoch, s.Frozen = 7, c.w.primary.Get().Frozen
-	c.w.set(func() { s.Bytes, s.HasRetained, s.LostRetained = c.w.primaryBytes, true, c.w.lostRetained })
+	c.w.set(func() {
+		s.Bytes, s.Tiered, s.HasRetained, s.LostRetained = c.w.primaryBytes, c.w.tiered.primary, true, c.w.lostRetained
+	})
 	return s
 }
 
@@ -214,12 +223,14 @@ func (c capture) Cut(context.Context, lineage.Point) (cut round.Cut, _ error) {
 	return cut, c.w.step("cut")
 }
 
-func (c capture) Select(_ context.Context, queues []round.QueuePosition) (bytes uint64, _ error) {
+func (c capture) Select(_ context.Context, queues []round.QueuePosition) (b round.Backlog, _ error) {
 	if len(queues) != 1 || queues[0].Queue != c.queue {
 		c.w.t.Errorf("selected %v, want only queue %d", queues, c.queue)
 	}
-	c.w.set(func() { bytes = c.w.lackingBytes })
-	return bytes, nil
+	c.w.set(func() {
+		b = round.Backlog{Bytes: c.w.lackingBytes - c.w.sharedBytes, Shared: c.w.sharedBytes, Tiered: c.w.tiered.lacking}
+	})
+	return b, nil
 }
 
 func (c capture) Additions(_ uint64, emit round.Emit) (unfinished int, _ error) {
@@ -280,12 +291,20 @@ type writer struct {
 }
 
 func (w *writer) Write(_ context.Context, _ round.Target, piece []byte) error {
-	var full bool
-	if w.w.set(func() { full = w.w.noSpace }); full && string(piece) == "add" {
+	var noSpace, noMemory bool
+	switch w.w.set(func() { noSpace, noMemory = w.w.noSpace, w.w.noMemory }); {
+	case string(piece) != "add":
+	case noSpace:
 		return round.ErrNoSpace
+	case noMemory:
+		return round.ErrNoMemory
 	}
 	w.pending = true
 	return w.w.step(string(piece))
+}
+
+func (*writer) WriteShared(context.Context, []round.Target, []byte) error {
+	return errors.ErrUnsupported
 }
 
 func (w *writer) Flush(context.Context) error {

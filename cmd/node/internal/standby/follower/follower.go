@@ -56,7 +56,7 @@ type Config struct {
 type Follower struct {
 	cfg     Config
 	changed chan struct{}
-	space   spacePlan // outlasts the epoch that a disk alarm ends
+	space   spacePlan // outlasts the epoch that a resource alarm ends
 }
 
 // New returns a Follower, which does nothing until Run is called.

@@ -20,7 +20,7 @@ type ownQueues struct {
 	cfg  *Config
 	pair pair.State
 
-	stored    uint64                      // the size of all messages
+	stored    storedSize
 	read      map[uint64]uint64           // the index at which each group was last read
 	positions map[queue.ID]queue.Position // by local ID
 	unsent    map[queue.ID]struct{}       // the positions that have changed since the last request
@@ -48,9 +48,9 @@ func (o *ownQueues) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.stored = 0
+	o.stored = storedSize{}
 	for i, status := range statuses {
-		o.stored += status.Bytes
+		o.stored.add(&status)
 		if status.Damaged {
 			return stopError{fmt.Errorf("queue group %d of the standby has lost messages through corruption or a forced recovery", groups[i])}
 		}

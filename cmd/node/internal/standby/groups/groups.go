@@ -27,7 +27,7 @@ const (
 	leaderWait  = 5 * time.Second
 	stepTimeout = 10 * time.Second
 	// proposeTimeout limits the wait for a commit, and alarmPatience the wait for a memory alarm to clear. A disk alarm gets only
-	// diskPatience, because the follower may have to free the space.
+	// diskPatience, because it rarely clears by itself. After either wait, the follower may remove messages to clear the alarm.
 	diskPatience   = 5 * time.Second
 	proposeTimeout = time.Minute
 	alarmPatience  = time.Minute
@@ -142,8 +142,7 @@ func (g *Groups) awaitAlarms(ctx context.Context, leaderID string, group uint64,
 		}
 		patience, failure := diskPatience, round.ErrNoSpace
 		if reason == alarm.Memory.Reason() {
-			patience = alarmPatience
-			failure = fmt.Errorf("%w: its nodes have been %s for %v; clear the resource alarm", leader.ErrUnavailable, reason, patience)
+			patience, failure = alarmPatience, round.ErrNoMemory
 		}
 		select {
 		case <-changed:

@@ -77,7 +77,7 @@ func (f *fake) CheckHeadroom(int64) error {
 
 func (f *fake) Started() round.GroupStatus {
 	return round.GroupStatus{FreezeState: queue.FreezeState{Epoch: 1, Frozen: true, Damaged: true}, Index: 2, Level: 5, Prepared: 3,
-		Bytes: 4, LostQueues: 7, HasRetained: true, LostRetained: 6}
+		Bytes: 4, Tiered: 9, Offloaded: 8, LostQueues: 7, HasRetained: true, LostRetained: 6}
 }
 
 func (f *fake) status(uint64) round.GroupStatus {
@@ -95,11 +95,11 @@ func (f *fake) Cut(_ context.Context, copied lineage.Point) (cut round.Cut, _ er
 	return cut, nil
 }
 
-func (f *fake) Select(_ context.Context, queues []round.QueuePosition) (uint64, error) {
+func (f *fake) Select(_ context.Context, queues []round.QueuePosition) (round.Backlog, error) {
 	if f.selectErr == nil && !reflect.DeepEqual(queues, f.positions) {
-		return 0, errors.New("the positions differ")
+		return round.Backlog{}, errors.New("the positions differ")
 	}
-	return 42, f.selectErr
+	return round.Backlog{Bytes: 42, Shared: 5, Tiered: 3}, f.selectErr
 }
 
 func (f *fake) Additions(share uint64, emit round.Emit) (int, error) {
@@ -168,7 +168,8 @@ func TestRoundCarriesLongListsAndLargePieces(t *testing.T) {
 		if want, _ := f.Cut(t.Context(), copied); err != nil || !reflect.DeepEqual(cut, want) || f.strict.Load() != 1 {
 			t.Fatalf("Cut returned %d queues, %v, after %d strict barriers", len(cut.Changed), err, f.strict.Load())
 		}
-		if n, err := c.Select(t.Context(), f.positions); n != 42 || err != nil || !reflect.DeepEqual(c.Started(), f.Started()) {
+		backlog := round.Backlog{Bytes: 42, Shared: 5, Tiered: 3}
+		if n, err := c.Select(t.Context(), f.positions); n != backlog || err != nil || !reflect.DeepEqual(c.Started(), f.Started()) {
 			t.Fatalf("Select returned %d, %v; started at %+v", n, err, c.Started())
 		}
 		var got [][]byte
@@ -318,7 +319,7 @@ func TestProposeReturnsResultsAndOnlyMessagesWaitForAlarms(t *testing.T) {
 		b.Add([]queue.ID{9}, &queue.Message{TTL: queue.NoTTL})
 		began = time.Now()
 		_, err = g.Propose(t.Context(), 1, b.SealCarried())
-		if !errors.Is(err, leader.ErrUnavailable) || time.Since(began) != alarmPatience {
+		if !errors.Is(err, round.ErrNoMemory) || time.Since(began) != alarmPatience {
 			t.Errorf("messages during a memory alarm returned %v after %v", err, time.Since(began))
 		}
 		f.blocked.Store(false)

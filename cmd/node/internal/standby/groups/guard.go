@@ -103,12 +103,12 @@ func (c *guarded) Cut(ctx context.Context, copied lineage.Point) (cut round.Cut,
 	return cut, err
 }
 
-func (c *guarded) Select(ctx context.Context, queues []round.QueuePosition) (bytes uint64, err error) {
+func (c *guarded) Select(ctx context.Context, queues []round.QueuePosition) (backlog round.Backlog, err error) {
 	err = c.call(ctx, func(ctx context.Context) (err error) {
-		bytes, err = c.inner.Select(ctx, queues)
+		backlog, err = c.inner.Select(ctx, queues)
 		return err
 	})
-	return bytes, err
+	return backlog, err
 }
 
 func (c *guarded) Additions(share uint64, emit round.Emit) (unfinished int, err error) {

@@ -46,6 +46,7 @@ func intoStatus(s *round.GroupStatus) func(*pb.StandbyReply) error {
 			FreezeState: queue.FreezeState{Epoch: r.Epoch, Frozen: r.Frozen, Damaged: r.Damaged},
 			Index:       r.Index, Level: r.Level, Prepared: int(r.Prepared), Positions: appendPositions(s.Positions, r.Positions),
 			Bytes: r.StoredBytes, LostQueues: int(r.LostQueues), HasRetained: r.HasRetained, LostRetained: r.LostRetained,
+			Tiered: r.TieredBytes, Offloaded: r.OffloadedBytes,
 		}
 		return nil
 	}
@@ -150,20 +151,20 @@ func (c *remoteCapture) Cut(ctx context.Context, copied lineage.Point) (cut roun
 	return cut, err
 }
 
-func (c *remoteCapture) Select(ctx context.Context, queues []round.QueuePosition) (bytes uint64, err error) {
+func (c *remoteCapture) Select(ctx context.Context, queues []round.QueuePosition) (backlog round.Backlog, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, pieceTimeout, errTimeout)
 	defer cancel()
 	defer c.endWith(ctx)()
 	for part := range slices.Chunk(queues, listPart) {
 		if err := c.send(&pb.StandbyRequest{More: true, Positions: toPositions(part)}); err != nil {
-			return 0, err
+			return backlog, err
 		}
 	}
 	err = c.step(&pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_SELECT}, func(r *pb.StandbyReply) error {
-		bytes = r.SelectedBytes
+		backlog = round.Backlog{Bytes: r.SelectedBytes, Shared: r.SharedBytes, Tiered: r.TieredBytes}
 		return nil
 	})
-	return bytes, err
+	return backlog, err
 }
 
 func (c *remoteCapture) Additions(share uint64, emit round.Emit) (unfinished int, err error) {

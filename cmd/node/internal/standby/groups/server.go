@@ -104,7 +104,9 @@ func serveStep(stream captureStream, c round.Capture) (err error) {
 			err = send.cut(cut)
 		}
 	case pb.StandbyStep_STANDBY_STEP_SELECT:
-		last.SelectedBytes, err = c.Select(stream.Context(), positions)
+		var b round.Backlog
+		b, err = c.Select(stream.Context(), positions)
+		last.SelectedBytes, last.SharedBytes, last.TieredBytes = b.Bytes, b.Shared, b.Tiered
 	case pb.StandbyStep_STANDBY_STEP_ADDITIONS:
 		var unfinished int
 		unfinished, err = c.Additions(cmp.Or(r.Share, math.MaxUint64), send.piece)
@@ -129,6 +131,7 @@ func (send sender) status(s round.GroupStatus) error {
 	return send(&pb.StandbyReply{
 		Epoch: s.Epoch, Frozen: s.Frozen, Damaged: s.Damaged, Index: s.Index, Level: s.Level, Prepared: uint64(s.Prepared),
 		StoredBytes: s.Bytes, LostQueues: uint64(s.LostQueues), HasRetained: s.HasRetained, LostRetained: s.LostRetained,
+		TieredBytes: s.Tiered, OffloadedBytes: s.Offloaded,
 	})
 }
 

@@ -50,7 +50,7 @@ type Capture struct {
 	recording *queue.Recording
 	started   round.GroupStatus
 	memory    *budget.Account
-	bytes     uint64 // the result of Select
+	bytes     uint64 // the size of the additions
 	closed    atomic.Bool
 }
 
@@ -90,9 +90,11 @@ func Status(g *group.Group, since uint64) (status round.GroupStatus) {
 
 func statusOf(s *queue.State, applied uint64) round.GroupStatus {
 	retained := s.Retained().Ledger()
+	tiered, offloaded := s.TieredBytes()
 	return round.GroupStatus{
 		FreezeState: s.FreezeState(), Index: applied, Level: s.Level(), Prepared: s.PreparedCount(),
 		Bytes: s.StoredBytes(), LostQueues: s.LostQueues(), HasRetained: retained.Stored > 0, LostRetained: retained.Lost,
+		Tiered: tiered, Offloaded: offloaded,
 	}
 }
 
@@ -129,18 +131,20 @@ func (c *Capture) Cut(_ context.Context, copied lineage.Point) (cut round.Cut, e
 }
 
 // Select implements round.Capture.
-func (c *Capture) Select(_ context.Context, queues []round.QueuePosition) (uint64, error) {
+func (c *Capture) Select(_ context.Context, queues []round.QueuePosition) (round.Backlog, error) {
 	for _, q := range queues {
 		bytes, err := c.recording.Select(q.Queue, q.Position)
 		switch {
 		case errors.Is(err, queue.ErrCopyAhead):
-			return 0, fmt.Errorf("%w: %w", round.ErrDiverged, err)
+			return round.Backlog{}, fmt.Errorf("%w: %w", round.ErrDiverged, err)
 		case err != nil:
-			return 0, fmt.Errorf("%w: %w", round.ErrMalformed, err)
+			return round.Backlog{}, fmt.Errorf("%w: %w", round.ErrMalformed, err)
 		}
 		c.bytes += bytes
 	}
-	return c.bytes, nil
+	shared := min(c.recording.ShareMessages(), c.bytes)
+	c.bytes -= shared
+	return round.Backlog{Bytes: c.bytes, Shared: shared, Tiered: c.recording.TieredBytes()}, nil
 }
 
 // Additions implements round.Capture.

@@ -34,8 +34,8 @@ type fakeGroup struct {
 func newGroup(t *testing.T, first queue.ID, frozen bool) *fakeGroup {
 	g := &fakeGroup{state: queue.NewState()}
 	g.do(t, queue.Level{Level: level.Fifth}, queue.Freeze{Epoch: epoch, Frozen: frozen},
-		queue.Configure{Queue: first, Settings: queue.Settings{Name: "a"}},
-		queue.Configure{Queue: first + 1, Settings: queue.Settings{Name: "b"}})
+		queue.Configure{Queue: first, Settings: queue.Settings{VHost: "/", Name: "a"}},
+		queue.Configure{Queue: first + 1, Settings: queue.Settings{VHost: "/", Name: "b"}})
 	return g
 }
 
@@ -230,5 +230,45 @@ func TestReplacedStateFailsTheCapture(t *testing.T) {
 	primary.state = queue.NewState()
 	if _, err := c.Cut(t.Context(), lineage.Point{}); !errors.Is(err, errReplaced) {
 		t.Errorf("Cut = %v", err)
+	}
+}
+
+func TestASharedMessageIsStoredOncePerGroup(t *testing.T) {
+	const size = 100_000
+	for _, groups := range [][2]uint64{{0, 0}, {0, 1}} {
+		primary, standby := newGroup(t, 1, false), []*fakeGroup{newGroup(t, 1+shift, true), newGroup(t, 1+shift, true)}
+		var b queue.Builder
+		b.Add([]queue.ID{1, 2}, &queue.Message{TTL: queue.NoTTL, Body: make([]byte, size)})
+		for _, batch := range [][]byte{queue.EncodeCommands(queue.Level{Level: 6}), b.Seal(queue.Session{Incarnation: 9, Epoch: 1}, 1)} {
+			if _, err := primary.propose(t.Context(), 1, batch); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c, err := selected(t, primary, standby[0], nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var stored [2]int
+		w := NewWriter(WriterConfig{Epoch: epoch, Propose: func(ctx context.Context, group uint64, batch []byte) ([]queue.Result, error) {
+			stored[group] += len(batch) / size
+			return standby[group].propose(ctx, 1, batch)
+		}})
+		_, err = c.Additions(math.MaxUint64, func(_ queue.ID, piece []byte) error {
+			var to []round.Target
+			for _, id := range queue.SharedPieceQueues(piece) {
+				to = append(to, round.Target{Queue: id + shift, Group: groups[id-1]})
+			}
+			return w.WriteShared(t.Context(), to, piece)
+		})
+		if err = errors.Join(err, w.Flush(t.Context())); err != nil || stored != [2]int{1, int(groups[1])} || c.bytes > 2*size-1 {
+			t.Errorf("groups %v store %v bodies, and the estimate is %d bytes: %v", groups, stored, c.bytes, err)
+		}
+		for i, group := range groups {
+			if n := standby[group].state.Queue(queue.ID(i+1) + shift).Messages(); n != 1 {
+				t.Errorf("groups %v: queue %d has %d messages", groups, i+1, n)
+			}
+		}
+		w.Close()
+		c.Close()
 	}
 }

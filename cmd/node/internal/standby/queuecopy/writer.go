@@ -41,7 +41,7 @@ type writer struct {
 type groupWriter struct {
 	id       uint64
 	builder  queue.MirrorBuilder
-	targets  []round.Target // one for each piece in the builder
+	targets  []round.Target // one for each command in the builder
 	held     int64          // their memory
 	inFlight chan error     // nil unless a batch awaits its result
 }
@@ -54,31 +54,58 @@ func NewWriter(cfg WriterConfig) round.Writer {
 }
 
 func (w *writer) Write(ctx context.Context, to round.Target, piece []byte) error {
+	return w.write(ctx, []round.Target{to}, len(piece), func(b *queue.MirrorBuilder) error { return b.Add(to.Queue, piece) })
+}
+
+// WriteShared stores the piece's messages once in each group that has any of the targets.
+func (w *writer) WriteShared(ctx context.Context, to []round.Target, piece []byte) error {
+	written := make(map[uint64]bool)
+	for _, first := range to {
+		if written[first.Group] {
+			continue
+		}
+		written[first.Group] = true
+		var here []round.Target
+		ids := make([]queue.ID, len(to))
+		for i, target := range to {
+			if target.Group == first.Group {
+				here, ids[i] = append(here, target), target.Queue
+			}
+		}
+		if err := w.write(ctx, here, len(piece), func(b *queue.MirrorBuilder) error { return b.AddShared(ids, piece) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write adds a piece of the given size for some queues of one group.
+func (w *writer) write(ctx context.Context, to []round.Target, size int, add func(*queue.MirrorBuilder) error) error {
+	need := 2*int64(size) + pieceOverhead*int64(len(to)) // in the builder, and in the sealed batch
 	if w.err == nil {
-		w.err = w.write(ctx, to, piece)
+		w.err = w.acquire(ctx, need)
+	}
+	if w.err != nil {
+		return w.err
+	}
+	g := w.group(to[0].Group)
+	g.targets, g.held = append(g.targets, to...), g.held+need
+	if err := add(&g.builder); err != nil {
+		w.err = fmt.Errorf("%w: queue %q: %w", round.ErrMalformed, to[0].Name, err)
+	} else if g.builder.Full() {
+		w.err = w.send(ctx, g)
 	}
 	return w.err
 }
 
-func (w *writer) write(ctx context.Context, to round.Target, piece []byte) error {
-	need := 2*int64(len(piece)) + pieceOverhead // in the builder, and in the sealed batch
-	if !w.memory.TryAcquire(need) {
-		if err := w.flush(ctx); err != nil { // waiting while holding memory could deadlock
-			return err
-		}
-		if err := w.memory.Acquire(ctx, need); err != nil {
-			return err
-		}
+func (w *writer) acquire(ctx context.Context, bytes int64) error {
+	if w.memory.TryAcquire(bytes) {
+		return nil
 	}
-	g := w.group(to.Group)
-	g.targets, g.held = append(g.targets, to), g.held+need
-	if err := g.builder.Add(to.Queue, piece); err != nil {
-		return fmt.Errorf("%w: queue %q: %w", round.ErrMalformed, to.Name, err)
+	if err := w.flush(ctx); err != nil { // waiting while holding memory could deadlock
+		return err
 	}
-	if g.builder.Full() {
-		return w.send(ctx, g)
-	}
-	return nil
+	return w.memory.Acquire(ctx, bytes)
 }
 
 func (w *writer) group(id uint64) *groupWriter {

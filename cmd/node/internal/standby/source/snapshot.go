@@ -42,7 +42,7 @@ type groupCapture struct {
 	cut      round.Cut
 	selected bool // whether the group has anything to send
 	diverged error
-	bytes    uint64
+	backlog  round.Backlog
 }
 
 func (g *groupCapture) failed(err error) error {
@@ -126,7 +126,7 @@ func (s *snapshot) selectQueues(ctx context.Context, g *groupCapture, positions 
 		}
 	}
 	if g.selected = len(queues) > 0; g.selected {
-		g.bytes, err = g.Select(ctx, queues)
+		g.backlog, err = g.Select(ctx, queues)
 	}
 	if errors.Is(err, round.ErrDiverged) { // tell the standby in the response, so that it can check for a forced recovery and stop
 		g.selected, g.diverged, err = false, err, nil
@@ -142,7 +142,7 @@ func (s *snapshot) summarize() {
 	for _, g := range s.groups {
 		started := &g.started
 		s.header.Indexes[g.id] = started.Index
-		s.header.Bytes += g.bytes
+		s.header.Bytes += g.backlog.Bytes
 		final = final && started.Frozen && started.Epoch == s.pair.Epoch && started.Prepared == 0
 		s.diverged = cmp.Or(s.diverged, g.diverged)
 		for _, id := range g.cut.DeadLettering {
@@ -165,6 +165,8 @@ func (s *snapshot) describeHistory() {
 	for _, g := range s.groups {
 		h.History[g.id], same = g.cut.Last, same && !g.cut.OtherHistory
 		*h.Stored += g.started.Bytes
+		h.Shared += g.backlog.Shared
+		h.TieredCopied += g.started.Tiered - min(g.backlog.Tiered, g.started.Tiered)
 		h.LostRetained += g.started.LostRetained
 	}
 	if same {
