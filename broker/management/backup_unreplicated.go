@@ -57,18 +57,16 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 // queues. It leaves out the state that the new primary has advanced on its own: MQTT flows, checkpoints, deduplication windows and stored
 // offsets.
 func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *startedBackup, scope backupScope) error {
-	written, flags := make(map[mqttstate.QueueRef]bool), false
+	written, marker := make(map[mqttstate.QueueRef]bool), newDuplicateMarker(w.Write, b.capture, b.queues)
 	err := b.capture.Read(b.queues, func(r backup.Record) error {
 		switch r := r.(type) {
 		case *backup.Queue:
 			if r.DeduplicationRecords = 0; r.Messages() > 0 {
-				written[mqttstate.QueueRef{VHost: r.VHost, Name: r.Name}], flags = true, r.Kind == backup.KindQueue
-				return w.Write(r)
+				written[mqttstate.QueueRef{VHost: r.VHost, Name: r.Name}] = true
+				return marker.begin(r)
 			}
 		case *backup.Message:
-			// A restore flags these messages too, but not if the new primary runs release 0.4.0.
-			r.Delivered = r.Delivered || (flags && r.State == backup.Queued)
-			return w.Write(r)
+			return marker.add(r)
 		}
 		return nil
 	})

@@ -58,7 +58,7 @@ func failback(c *call, request standby.FailbackRequest, yes bool) error {
 		warn(text)
 	}
 	if preview.WholeQueues {
-		warn("the new primary cannot tell which messages it has, so whole queues are appended, and streams have no flag for the duplicates")
+		warn("the new primary cannot tell which messages it has, so whole queues are appended, which duplicates messages")
 	}
 	if c.dryRun {
 		return printFailback(c, preview, plan+describeDifferences(preview.Differences))
@@ -118,6 +118,10 @@ func printFailback(c *call, report standby.Failback, text string) error {
 }
 
 func describeFailback(r standby.Failback) string {
+	if r.AlreadyBrought > 0 {
+		return fmt.Sprintf("the remaining %d of %d message(s), in %d queue(s), to %s",
+			r.Messages-r.AlreadyBrought, r.Messages, r.Queues-r.AlreadyComplete, peerOf(r.Status))
+	}
 	text := fmt.Sprintf("%d message(s) in %d queue(s) to %s", r.Messages, r.Queues, peerOf(r.Status))
 	if r.AlreadyComplete > 0 {
 		text += fmt.Sprintf(", including %d queue(s) that an earlier run has finished", r.AlreadyComplete)

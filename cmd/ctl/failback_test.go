@@ -25,6 +25,7 @@ func TestFailbackPreviewsBeforeItChangesAnything(t *testing.T) {
 		once                   string
 	}{
 		{"--dry-run", plain, "", 0, "Would bring 3 message(s) in 1 queue(s)"},
+		{"--dry-run", strings.Replace(plain, `"messages":3`, `"messages":3,"already_brought":2`, 1), "", 0, "the remaining 1 of 3 message(s)"},
 		{"", plain, `{}`, 0, `user "eve" exists only on the new primary`},
 		{"--dry-run", evicts, "", exitUnavailable, "prices would drop"},
 		{"--yes", evicts, "", exitUnavailable, "--accept-loss"},

@@ -23,11 +23,14 @@ import (
 type originCapture struct {
 	management.Capture
 	origin standby.Origin
+	copied *unreplicated.Copied
 }
 
 var _ standby.OriginCapture = originCapture{}
 
 func (c originCapture) Origin() standby.Origin { return c.origin }
+
+func (c originCapture) Overlap(id uint64) standby.Overlap { return c.copied.Overlap(queue.ID(id)) }
 
 // unreplicatedCapture returns the function with which a fenced cluster captures the messages that its standby lacked.
 func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Groups) management.UnreplicatedFunc {
@@ -65,7 +68,7 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 			return nil, time.Time{}, err
 		}
 		c.SkipCopied(copied.Positions)
-		return originCapture{c, origin}, copied.RecoveryPoint, nil
+		return originCapture{c, origin, &copied}, copied.RecoveryPoint, nil
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/standby"
@@ -33,7 +34,7 @@ func (r *run) planAppend(ctx context.Context, saved export, c cluster) (plan, er
 	p.after = newModel(c.definitions, p.definitions)
 	p.warnOfExpiringQueues()
 	r.result.Differences = differences(saved, c.export, p.definitions, pair.LocalUsers)
-	if n := r.unflagged(); n > 0 {
+	if n := r.unflagged(); n > 0 && r.summary.Header.Level < level.Sixth { // a newer source adds a header to possible duplicates
 		p.warnings = append(p.warnings, fmt.Sprintf("%d message(s) may be duplicates without the redelivered flag, "+
 			"because they are in streams, scheduled, delayed or waiting to be dead-lettered", n))
 	}

@@ -71,6 +71,8 @@ type Result struct {
 	Incomplete  []Incomplete   `json:"incomplete"`
 	Failures    []string       `json:"failures"` // errors from restoring definitions, MQTT records and checkpoints
 
+	// AlreadyLoaded is the part of Messages that earlier attempts have restored. Only a dry run sets it.
+	AlreadyLoaded uint64 `json:"already_loaded,omitempty"`
 	// Appended is set for a backup of unreplicated messages, which are added to queues that are in use.
 	Appended bool `json:"appended,omitempty"`
 	// Differences lists the definitions that differ between such a backup and the cluster, which keeps its own.
@@ -140,6 +142,7 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	r.result.Skipped = p.complete
 	if r.DryRun {
 		r.result.Definitions, r.result.Replaced = len(p.definitions)+len(p.bindings)+len(p.login), len(p.deletions)
+		r.result.AlreadyLoaded = r.alreadyLoaded()
 		for _, q := range p.queues {
 			r.status[q.Name] = restore.Status{State: restore.Complete}
 		}
@@ -392,6 +395,19 @@ func (r *run) refreshStatus(ctx context.Context) {
 	if _, err := r.step(ctx, "check", r.queues); err != nil {
 		r.Warn("cannot query the progress of the restore, so the queues may have more messages than are reported: " + err.Error())
 	}
+}
+
+// alreadyLoaded counts the selected messages that the queues have from earlier attempts.
+func (r *run) alreadyLoaded() (n uint64) {
+	for _, q := range r.queues {
+		switch status := r.status[q.Name]; status.State {
+		case restore.Complete:
+			n += q.Messages
+		case restore.Partial:
+			n += min(status.Loaded, q.Messages)
+		}
+	}
+	return n
 }
 
 func (r *run) count() {

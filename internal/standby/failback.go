@@ -1,6 +1,9 @@
 package standby
 
-import "errors"
+import (
+	"errors"
+	"math"
+)
 
 // ManualFailback describes the steps that replace failback if a cluster runs release 0.4.0.
 const ManualFailback = "run backup --unreplicated on the fenced cluster, restore that file on the new primary, " +
@@ -8,7 +11,7 @@ const ManualFailback = "run backup --unreplicated on the fenced cluster, restore
 
 // WholeQueuesRefusal explains Failback.WholeQueues.
 const WholeQueuesRefusal = "The new primary cannot tell which of this cluster's messages it has, so whole queues would be appended. " +
-	"That repeats every message that it has or had, and streams have no flag for that. Use --accept-duplicates to append them, " +
+	"That repeats every message that it has or had. Use --accept-duplicates to append them, " +
 	"or back up this cluster and run follow --overwrite"
 
 // FailbackLossRemedy says what to do about Failback.Losses.
@@ -34,6 +37,8 @@ type Failback struct {
 	Messages        uint64 `json:"messages"`
 	BodyBytes       uint64 `json:"body_bytes"`
 	AlreadyComplete int    `json:"already_complete"` // the queues that an earlier attempt has finished
+	// AlreadyBrought is the part of Messages that the new primary has from earlier attempts. Only a dry run sets it.
+	AlreadyBrought uint64 `json:"already_brought,omitempty"`
 	// WholeQueues is set if the new primary cannot tell which messages it has, so that all of them are appended.
 	WholeQueues bool `json:"whole_queues,omitempty"`
 
@@ -55,4 +60,14 @@ type Origin struct {
 // OriginCapture is the optional part of a management.Capture that a management.UnreplicatedFunc returns.
 type OriginCapture interface {
 	Origin() Origin
+	Overlap(queueID uint64) Overlap
 }
+
+// Overlap says which of a queue's unreplicated messages may have been copied after all.
+type Overlap struct {
+	Below     uint64 // the queued messages with a lower sequence number
+	Scheduled bool   // any scheduled message
+}
+
+// FullOverlap returns the Overlap of a queue for which the new primary has no position.
+func FullOverlap() Overlap { return Overlap{Below: math.MaxUint64, Scheduled: true} }

@@ -116,6 +116,9 @@ func (o *Opener) Record(position int, stream string) queue.Message {
 	return m
 }
 
+// Encoded returns a record of the loaded sub-batch as it was published, or false if it cannot be read. It is valid until the next Load.
+func (o *Opener) Encoded(position int) (record []byte, ok bool) { return o.seek(position) }
+
 // moveTo copies b to the start of space, and returns the copy and the rest of space.
 func moveTo(space, b []byte) (moved, rest []byte) {
 	n := copy(space, b)

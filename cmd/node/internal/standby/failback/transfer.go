@@ -98,6 +98,7 @@ func (t *transfer) restore(ctx context.Context, file *backupFile, summary *backu
 	}
 	result := t.result
 	report.Queues, report.Messages, report.BodyBytes, report.AlreadyComplete = result.Queues, result.Messages, result.BodyBytes, result.Skipped
+	report.AlreadyBrought = result.AlreadyLoaded
 	report.Differences = append(report.Differences, result.Differences...)
 	report.Warnings = slices.DeleteFunc(report.Warnings, func(text string) bool { return slices.Contains(result.Losses, text) })
 	t.addLosses(result.Losses)

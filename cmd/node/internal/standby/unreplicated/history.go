@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
@@ -17,6 +19,7 @@ func (c *Copied) LimitToSharedHistory(ctx context.Context, positionsAt Positions
 	if len(c.history) == 0 { // the pair was below level 6
 		return nil
 	}
+	c.overlaps = make(map[queue.ID]standby.Overlap)
 	for _, group := range groups {
 		copied, known := c.history[group]
 		if known && copied == (lineage.Point{}) { // the group was below level 6
@@ -29,10 +32,20 @@ func (c *Copied) LimitToSharedHistory(ctx context.Context, positionsAt Positions
 		for _, limit := range limits {
 			p, copied := c.Positions[limit.Queue]
 			if copied && (limit.Next < p.Next || limit.Scheduled < p.Scheduled || limit.DeadLetter < p.DeadLetter) {
+				c.overlaps[limit.Queue] = standby.Overlap{Below: p.Next, Scheduled: limit.Scheduled < p.Scheduled}
 				p.Next, p.Scheduled, p.DeadLetter = min(p.Next, limit.Next), min(p.Scheduled, limit.Scheduled), min(p.DeadLetter, limit.DeadLetter)
 				c.Positions[limit.Queue], c.lowered = p, c.lowered+p.Next
 			}
 		}
 	}
 	return nil
+}
+
+// Overlap returns which messages beyond a queue's position the new primary may have received. A queue without a position may have been
+// copied, and then deleted or merged into its successor.
+func (c *Copied) Overlap(id queue.ID) standby.Overlap {
+	if _, known := c.Positions[id]; !known {
+		return standby.FullOverlap()
+	}
+	return c.overlaps[id]
 }

@@ -156,8 +156,9 @@ type Copied struct {
 	// NothingToSave is set if the cluster was fenced as a standby, and its primary has confirmed that it has lost nothing of that copy.
 	NothingToSave bool
 
-	history map[uint64]lineage.Point // see pair.Promotion
-	lowered uint64                   // the sum of the positions that LimitToSharedHistory has lowered
+	history  map[uint64]lineage.Point     // see pair.Promotion
+	lowered  uint64                       // the sum of the positions that LimitToSharedHistory has lowered
+	overlaps map[queue.ID]standby.Overlap // of the queues with such a position
 }
 
 // Ask returns the positions that the new primary reports for the given queues of this fenced cluster. It serves both backup --unreplicated
