@@ -7,11 +7,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/duplicate"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -113,10 +115,16 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 		return nil, nil, nil, 0, err
 	}
 	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, next.RoutingKey, also, new(message.Of(&next)))
+	if _, pending := topology.OriginalName(j.settings.Delays); pending && routed.Exchange == nil {
+		return nil, nil, nil, 0, errRenamed
+	}
 	j.applySelectors(&routed, &next)
 	next.DuplicateCheck = r.duplicateCheck(&next, &routed)
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
+
+// errRenamed means that an exchange has lost its temporary name after a promotion. The retry has the queue's new settings.
+var errRenamed = errors.New("the delayed-message exchange has been renamed")
 
 // firstArrival is the deduplication check for a message that leaves a delayed exchange. Dead-lettered and moved messages normally skip
 // deduplication, but a delayed message is a new publish that reaches its queues for the first time.
@@ -149,6 +157,9 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 		to.Queue = deaths[0].Queue
 	}
 	r.markMoved(&next)
+	if _, kept := topology.OriginalName(j.settings.Name); kept && j.settings.Ageless { // a move does not carry the promotion's redelivered flag
+		next = duplicate.Mark(next)
+	}
 	if to.Queue != "" {
 		return &next, r.cfg.Routes.Route(j.settings.VHost, "", to.Queue, nil, new(message.View)).Queues, nil, 0, nil
 	}

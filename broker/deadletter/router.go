@@ -199,6 +199,10 @@ func (r *Router) send(j *job) {
 		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errUnroutable)))
 		return
 	}
+	if errors.Is(err, errRenamed) {
+		j.done(err)
+		return
+	}
 	if err != nil {
 		r.logger.Error("cannot add death headers; dead-lettered message dropped", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err)
 		j.drop(queue.DeadLetterCorrupt)

@@ -41,6 +41,7 @@ const (
 	kindCreateSuperStream
 	kindDeleteSuperStream
 	kindBindPartitions
+	kindFinishExchange
 )
 
 // EncodeCommand encodes a command for the meta group's log: a version byte, the kind, and the fields in order. Argument
@@ -100,6 +101,8 @@ func EncodeCommand(c Command) []byte {
 	case PauseQueue:
 		w.begin(kindPauseQueue, c.VHost, c.Name)
 		w.bool(c.Paused)
+	case FinishExchange:
+		w.begin(kindFinishExchange, c.VHost, c.Name)
 	case DeleteQueue:
 		w.begin(kindDeleteQueue, c.VHost, c.Name)
 		w.uint(uint64(c.ID))
@@ -198,6 +201,8 @@ func (r *reader) command() Command {
 		return DropTransient{Home: r.string(), BeforeEpoch: r.uint(math.MaxUint64)}
 	case kindBind:
 		return Bind{Binding: r.binding(r.string()), Connection: r.string()}
+	case kindFinishExchange:
+		return FinishExchange{VHost: r.string(), Name: r.string()}
 	case kindOrderBindings:
 		return r.orderBindings()
 	case kindCreateSuperStream:

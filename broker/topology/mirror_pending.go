@@ -1,9 +1,7 @@
 package topology
 
 import (
-	"fmt"
 	"maps"
-	"slices"
 	"strings"
 )
 
@@ -64,22 +62,4 @@ func pendingArguments(own, w *Exchange) Arguments {
 	maps.Copy(args, w.Arguments)
 	args[alternateExchange] = alternate
 	return args
-}
-
-// Leftovers describes the queues and exchanges that a standby had renamed when it was promoted, because the primary had reused their names.
-func (t *Topology) Leftovers() (list []string) {
-	for _, v := range t.vhosts {
-		for _, q := range v.queues {
-			if q.aside {
-				list = append(list, fmt.Sprint(queueNamed(v.name, q.Name)))
-			}
-		}
-		for _, x := range v.exchanges {
-			if strings.HasPrefix(x.Name, pendingPrefix) {
-				list = append(list, fmt.Sprint(exchangeNamed(v.name, x.Name)))
-			}
-		}
-	}
-	slices.Sort(list)
-	return list
 }

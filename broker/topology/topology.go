@@ -152,6 +152,8 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.declareExchange(c)
 	case DeleteExchange:
 		return t.deleteExchange(c)
+	case FinishExchange:
+		return t.finishExchange(c)
 	case DeclareQueue:
 		return t.declareQueue(c)
 	case ReviseQueue:

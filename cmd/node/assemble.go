@@ -50,6 +50,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/slownode"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/gate"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/leftovers"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/internal/certs"
 	"github.com/warrenmq/warren/internal/hostaddr"
@@ -116,6 +117,7 @@ type builder struct {
 	frontEnds     frontEnds
 	links         links.Links
 	roles         *roles.Roles
+	finisher      *leftovers.Finisher
 	standbyAdmin  standbyOperator
 	unreplicated  management.UnreplicatedFunc
 }

@@ -58,6 +58,7 @@ func (b *builder) assembleStandby() {
 		},
 		Logger: b.cfg.Logger,
 	})
+	b.finisher = b.newFinisher(pairedCluster{b, leaders})
 	b.standbyAdmin = b.newStandbyOperator(caller, pairedCluster{b, leaders})
 }
 
@@ -97,11 +98,6 @@ func (c pairedCluster) lostQueues(ctx context.Context) (queues int, err error) {
 	return queues, nil
 }
 
-func (b *builder) findLeftovers() (list []string) {
-	b.cluster.Meta.View(func(t *topology.Topology) { list = t.Leftovers() })
-	return list
-}
-
 // diskShortage returns how far this node's free disk space is below its limit.
 func (b *builder) diskShortage() uint64 {
 	s := b.cluster.Alarms.Status()
@@ -116,6 +112,7 @@ func (b *builder) isDefined(id queue.ID) (defined bool) {
 // startStandby returns when the node may admit clients, if its cluster is open. It needs the metadata and the cluster time.
 func (b *builder) startStandby(ctx context.Context, p *parts) {
 	p.start("standby roles", b.roles.Run)
+	p.start("leftovers of a promotion", b.finisher.Run)
 	b.waitsFor("a response from its cluster's standby")
 	b.roles.AwaitPeer(ctx)
 }

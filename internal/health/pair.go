@@ -25,8 +25,8 @@ const StandbyLag = "standby_lag"
 const ClusterClosed Cause = "cluster_closed"
 
 // LeftoverRemedy says what to do about Pair.Leftovers.
-const LeftoverRemedy = "Drain and delete each queue named amq.kept.N.NAME, which is the predecessor of NAME. " +
-	"Re-create each exchange NAME like warren.pending.N.NAME, and delete that one when its delayed messages are delivered."
+const LeftoverRemedy = "The primary merges each queue amq.kept.N.NAME into NAME, and renames each exchange warren.pending.N.NAME to NAME " +
+	"when no delayed or dead-lettered message needs the old one. If a queue is listed with a reason, consume its messages and delete it."
 
 // LossRemedy tells the operator of a primary how to get lost messages back from its standby.
 func LossRemedy(keepsLosses bool) string {

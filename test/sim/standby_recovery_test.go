@@ -78,10 +78,11 @@ func TestAPrimaryIsFencedAfterAForcedRecoveryOfItsMetaGroup(t *testing.T) {
 	})
 }
 
-func TestAPromotionInTheMiddleOfARoundKeepsAReplacedQueue(t *testing.T) {
+func TestAPromotionInTheMiddleOfARoundMergesAReplacedQueue(t *testing.T) {
 	withSingleNodes(t, func(p pairTest) {
 		s := p.east.client()
 		s.fillQueue("orders", nil, "moved")
+		s.Must(&wire.QueueBind{Exchange: "amq.direct", Queue: "orders", RoutingKey: "old"})
 		p.followWithShift()
 		heal := p.cutLink()
 		p.publishRandom(p.east, "next", 8<<20)
@@ -109,17 +110,19 @@ func TestAPromotionInTheMiddleOfARoundKeepsAReplacedQueue(t *testing.T) {
 			p.Fatal("the round was not interrupted before the moved message")
 		}
 
+		p.west.Machines[0].Crash()
+		p.check(p.awaitWhole())
+		time.Sleep(time.Minute)
 		s = p.west.client()
-		s.Must(&wire.BasicConsume{Queue: kept, ConsumerTag: "c"})
-		if got := s.Deliveries(1, 10*time.Second); got != "moved*" {
-			p.Fatalf("%s delivers %q, want the moved message", kept, got)
-		}
-		s.Ack()
-		s.Must(&wire.BasicCancel{ConsumerTag: "c"}, &wire.QueueDelete{Queue: kept})
-		s.fillQueue("orders", nil, "later")
+		s.publishIDs("amq.direct", "old", nil, "later")
+		s.AwaitConfirms(10 * time.Second)
 		contents := p.contents(p.west, "")
-		if _, exists := contents[kept]; exists || strings.TrimPrefix(storedIDs(contents["orders"]), "new ") != "later" {
-			p.Errorf("%s exists: %t; the queue orders holds %q", kept, exists, storedIDs(contents["orders"]))
+		orders := contents["orders"]
+		if _, exists := contents[kept]; exists || strings.TrimPrefix(storedIDs(orders), "new ") != "moved later" {
+			p.Fatalf("%s exists: %t; the queue orders holds %q", kept, exists, storedIDs(orders))
+		}
+		if !orders[len(orders)-2].Marked || orders[len(orders)-1].Marked {
+			p.Errorf("only the merged message must have the header: %+v", orders)
 		}
 	})
 }
@@ -221,16 +224,17 @@ func TestARedeclaredExchangeDeliversItsDelayedMessagesAfterAPromotion(t *testing
 				}) {
 					return
 				}
-				wantOld, wantNew := "dead", "delayed"
 				if !interrupted {
 					p.catchUp()
-					wantOld, wantNew = "", "delayed dead"
 				}
 				p.cutLink()
 				p.promote()
 				time.Sleep(11 * time.Minute)
-				p.expectQueue(p.west, "old", wantOld)
-				p.expectQueue(p.west, "new", wantNew)
+				p.expectQueue(p.west, "old", "")
+				p.expectQueue(p.west, "new", "delayed dead")
+				if left := p.status(p.west).Leftovers; len(left) > 0 {
+					p.Errorf("the promotion has left %q", left)
+				}
 			})
 		})
 	}

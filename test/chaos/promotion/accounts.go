@@ -159,7 +159,7 @@ func (a *accounts) checkPromotion(p promoted, limits map[string]limit) {
 	}
 }
 
-// checkComplete checks a primary that must have every owed message of both clusters. A stream cannot flag a duplicate, so it may have none.
+// checkComplete checks a primary that must have every owed message of both clusters.
 func (a *accounts) checkComplete(c Contents, limits map[string]limit, when string) {
 	a.excuse(c, limits, true)
 	places := c.places()
@@ -174,11 +174,28 @@ func (a *accounts) checkComplete(c Contents, limits map[string]limit, when strin
 		if earlier(m.left, a.point) && slices.Contains(in, m.queue) {
 			a.violation("resurrected", "%s is in its queue %s, although it had left before the recovery point", a.describe(m), when)
 		}
-		if m.stream && len(in) > 1 && !a.forked {
-			a.violation("duplicate", "%s is in its stream twice %s", a.describe(m), when)
-		}
 	}
 	for id, in := range places {
 		a.violation("unexpected", "%v holds %q, which was never published", in, id)
+	}
+	for _, stored := range c {
+		a.checkMarks(stored, when)
+	}
+}
+
+// checkMarks checks a stream. Its messages may repeat or have the header only after a return from a disk copy, and a repeat must have it.
+func (a *accounts) checkMarks(stored []Stored, when string) {
+	seen := map[string]bool{}
+	for _, s := range stored {
+		switch m := a.messages[s.ID]; {
+		case m == nil || !m.stream:
+		case seen[s.ID] && !a.forked:
+			a.violation("duplicate", "%s is in its stream twice %s", a.describe(m), when)
+		case seen[s.ID] && !s.Marked:
+			a.violation("unflagged", "%s is in its stream a second time without the header %s %s", a.describe(m), duplicateHeader, when)
+		case s.Marked && !a.forked:
+			a.violation("flagged", "%s has the header %s %s, although it cannot be a duplicate", a.describe(m), duplicateHeader, when)
+		}
+		seen[s.ID] = true
 	}
 }

@@ -109,3 +109,20 @@ func TestALinkBreaksAtTheGivenByte(t *testing.T) {
 		t.Errorf("%d of 6 bytes pass a repaired link, with the error %v", n, err)
 	}
 }
+
+func TestOnlyAPossibleRepeatInAStreamHasTheHeader(t *testing.T) {
+	for _, c := range []struct {
+		stream         string
+		forked, marked bool
+		want           string
+	}{
+		{"m4 m5 m6 m6", true, true, ""},
+		{"m4 m5 m6 m6", true, false, "unflagged"},
+		{"m4 m5 m6", false, true, "flagged"},
+	} {
+		a, contents := exampleAccounts(), holding("m1 m2", c.stream)
+		a.forked, contents["b"][len(contents["b"])-1].Marked = c.forked, c.marked
+		a.checkComplete(contents, nil, "at the end")
+		expectViolations(t, &a.history, c.want)
+	}
+}

@@ -109,6 +109,8 @@ func (h *history) checkQueue(queue string, stored []Stored) {
 			continue
 		case m.queue != queue || !s.Queued: // a dead letter may arrive twice, and a message may come due during a round
 			continue
+		case s.Marked && !m.stream: // it was merged from the queue's predecessor, which a change of leader can repeat
+			continue
 		case seen[s.ID] && !m.delayed:
 			h.violation("duplicate", "%s is in its queue twice", h.describe(m))
 		case !m.unordered:

@@ -10,6 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 )
 
+// duplicateHeader marks a possible duplicate that cannot have the redelivered flag.
+const duplicateHeader = "x-possible-duplicate"
+
 // Contents lists the messages of each queue, in the order of a backup.
 type Contents map[string][]Stored
 
@@ -18,6 +21,7 @@ type Stored struct {
 	ID       string // the body, without its padding
 	Bytes    int    // of the body
 	Queued   bool   // it is neither scheduled nor a pending dead letter
+	Marked   bool   // it has duplicateHeader
 	Returned uint32 // how often it was requeued
 	Due      int64  // for a scheduled message, in Unix milliseconds
 }
@@ -49,6 +53,7 @@ func readContents(file []byte, vhost string) (Contents, error) {
 		case *backup.Message:
 			if section.VHost == vhost {
 				m := Stored{ID: idOf(v.Body), Bytes: len(v.Body), Queued: v.State == backup.Queued, Returned: v.Returned, Due: v.Due}
+				m.Marked = bytes.Contains(v.Properties, []byte(duplicateHeader))
 				contents[section.Name] = append(contents[section.Name], m)
 			}
 		}

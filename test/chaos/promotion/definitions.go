@@ -46,9 +46,8 @@ func (d *definitions) putQueue(ctx context.Context, s *Site, name string, argume
 	})
 }
 
-// check requires that a promoted cluster has only definitions that the primary had at some time, and the temporary queues that the
-// promotion has listed as leftovers.
-func (d *definitions) check(ctx context.Context, s *Site, leftovers string, h *history) error {
+// check requires that a promoted cluster has only definitions that the primary had at some time.
+func (d *definitions) check(ctx context.Context, s *Site, h *history) error {
 	var policies, queues []struct {
 		Name                  string
 		Definition, Arguments map[string]json.RawMessage
@@ -65,13 +64,8 @@ func (d *definitions) check(ctx context.Context, s *Site, leftovers string, h *h
 		}
 	}
 	for _, q := range queues {
-		switch {
-		case !strings.HasPrefix(q.Name, "amq.kept."):
-			if !isVersion(q.Arguments, d.arguments[q.Name]) {
-				h.violation("invented", "the queue %s has the arguments %s, but the primary only had %v", q.Name, q.Arguments, d.arguments[q.Name])
-			}
-		case !strings.Contains(leftovers, q.Name):
-			h.violation("unlisted", "the queue %s is not among the leftovers %q", q.Name, leftovers)
+		if !isVersion(q.Arguments, d.arguments[q.Name]) {
+			h.violation("invented", "the queue %s has the arguments %s, but the primary only had %v", q.Name, q.Arguments, d.arguments[q.Name])
 		}
 	}
 	return nil

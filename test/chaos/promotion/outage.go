@@ -2,7 +2,6 @@ package promotion
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -216,9 +215,8 @@ func (o *Outage) disaster(ctx context.Context, last func(*client)) error {
 
 // promoteResponse is the part of the response to a forced promotion that is checked.
 type promoteResponse struct {
-	RecoveryPoint *time.Time      `json:"recovery_point"`
-	GivenUp       bool            `json:"recovery_point_given_up"`
-	Leftovers     json.RawMessage `json:"leftovers"`
+	RecoveryPoint *time.Time `json:"recovery_point"`
+	GivenUp       bool       `json:"recovery_point_given_up"`
 }
 
 func (o *Outage) promote(ctx context.Context) error {
@@ -242,10 +240,19 @@ func (o *Outage) promote(ctx context.Context) error {
 		p.point = *r.RecoveryPoint
 	}
 	time.Sleep(time.Second) // the queues enforce their limits again
+	if err := Retry(ctx, "wait until the leftovers are merged", func(node int) error {
+		status, err := o.Primary.Status(ctx, node)
+		if err == nil && len(status.Leftovers) > 0 {
+			err = fmt.Errorf("the promotion has left %q", status.Leftovers)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
 	if err := o.checkPromotion(ctx, p); err != nil {
 		return err
 	}
-	return o.defs.check(ctx, o.Primary, string(r.Leftovers), &o.a.history)
+	return o.defs.check(ctx, o.Primary, &o.a.history)
 }
 
 func (o *Outage) checkPromotion(ctx context.Context, p promoted) (err error) {

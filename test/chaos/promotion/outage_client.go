@@ -148,7 +148,7 @@ func (c *client) get(queue string) (d amqp.Delivery, m *message) {
 			return fmt.Errorf("get from %s on %s: %w", queue, c.o.Primary.Name, err)
 		}
 		if ok {
-			m = c.o.a.receive(queue, idOf(d.Body), d.Redelivered)
+			m = c.o.a.receive(queue, idOf(d.Body), d.Redelivered || d.Headers[duplicateHeader] == true)
 		}
 		return nil
 	})

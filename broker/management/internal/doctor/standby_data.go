@@ -24,7 +24,11 @@ func (c *Cluster) leftovers() []Finding {
 	}
 	return []Finding{{
 		Kind: "promotion_leftovers", Severity: Warning, Summary: "A promotion has left " + count(n, "object") + " under a temporary name",
-		Evidence: []string{"The primary had replaced a queue or an exchange, and the standby needed both versions for its messages."},
-		Remedy:   "warrenctl standby_status lists them. " + health.LeftoverRemedy,
+		Evidence: []string{
+			"The primary had replaced a queue or an exchange, and the standby needed both versions for its messages.",
+			"A queue is not merged if it is a stream, whose offsets would change, or belongs to an earlier MQTT session. " +
+				"It also stays if its successor is missing, or has a length limit that could remove messages. The meta leader logs each reason.",
+		},
+		Remedy: "warrenctl standby_status lists them. " + health.LeftoverRemedy,
 	}}
 }

@@ -116,8 +116,8 @@ func TestRenamedObjectsAreListedUntilTheRoundIsComplete(t *testing.T) {
 	primary, standby := redeclared(t, topology.Direct)
 	must(t, primary.apply(topology.DeleteQueue{VHost: "/", Name: "old"}, durable("old")))
 	standby.copy(t, primary, 0, false)
-	want := []string{"exchange 'warren.pending.4.x' in vhost '/'", "queue 'amq.kept.1.old' in vhost '/'"}
-	if got := standby.defs.Leftovers(); !slices.Equal(got, want) {
+	want := "[exchange 'warren.pending.4.x' in vhost '/' queue 'amq.kept.1.old' in vhost '/']"
+	if got := fmt.Sprint(standby.defs.Leftovers()); got != want {
 		t.Errorf("got %q", got)
 	}
 	if standby.copy(t, primary, 0, true); len(standby.defs.Leftovers()) > 0 {
