@@ -43,10 +43,11 @@ func (o *Ownership) ownReportLocked(s standing) report {
 }
 
 // updateKeepUntilLocked is called when the cluster owns the objects. That is a presumption, unless a node knows better: one that holds its
-// claim passes on its own delay, and a running node without claims shows a rolling upgrade.
+// claim passes on its own delay, and a running node without claims shows a rolling upgrade. An empty store begins no delay by itself. It
+// ends none either, because the node still holds its claim if it returns to its previous store.
 func (o *Ownership) updateKeepUntilLocked(own standing) {
 	until := presumedUntil()
-	if own == held {
+	if own == held || o.foundEmpty {
 		until = min(until, o.ownReportLocked(own).keepUntil)
 	}
 	for _, r := range o.reported {
@@ -55,9 +56,6 @@ func (o *Ownership) updateKeepUntilLocked(own standing) {
 		} else if r.standing == held {
 			until = min(until, r.keepUntil)
 		}
-	}
-	if o.foundEmpty {
-		until = 0
 	}
 	if until > time.Now().UnixMilli() && o.keepUntil <= time.Now().UnixMilli() {
 		o.cfg.Logger.Info("object deletions delayed, because the cluster cannot rule out that it is a copy", "until", time.UnixMilli(until).UTC())

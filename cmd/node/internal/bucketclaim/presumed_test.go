@@ -140,3 +140,50 @@ func TestAClusterThatKeepsRunningDelaysNoDeletion(t *testing.T) {
 		}
 	})
 }
+
+func TestAStartWithAnEmptyStoreDoesNotEndTheDelayOfDeletions(t *testing.T) {
+	visitEmptyStore := func(c *site) {
+		shared := c.store
+		for _, store := range []*memstore.Store{new(memstore.Store), shared} {
+			c.store = store
+			c.start(c.names()...)
+			time.Sleep(5 * time.Minute)
+			c.expectOwner(true)
+			if store == shared {
+				c.expectKeeping(true)
+			}
+			c.stop(c.names()...)
+		}
+	}
+	t.Run("before the delay", func(t *testing.T) {
+		for _, size := range []int{1, 3} {
+			withSite(t, size, func(s *site) {
+				s.stop(s.names()...)
+				visitEmptyStore(s.clone(diskCopy))
+			})
+			withSite(t, size, func(s *site) {
+				s.stopAsReleaseWithoutClaims()
+				visitEmptyStore(s.clone(diskCopy))
+			})
+		}
+	})
+	t.Run("during the delay", func(t *testing.T) {
+		withUnrecognizedCopies(t, func(_, c *site) {
+			time.Sleep(time.Minute)
+			c.stop(c.names()...)
+			visitEmptyStore(c)
+		})
+	})
+}
+
+func TestARestartWithAnEmptyStoreDelaysNoDeletion(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		withSite(t, size, func(s *site) {
+			s.stop(s.names()...)
+			s.store = new(memstore.Store)
+			s.start(s.names()...)
+			time.Sleep(time.Minute)
+			s.expectKeeping(false)
+		})
+	}
+}
