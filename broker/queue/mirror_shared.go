@@ -88,7 +88,8 @@ func (r *reader) sharedHead() (messages uint32, queues []ID) {
 		return 0, nil
 	}
 	messages = r.Uvarint32()
-	for n := r.Count(1); n > 0 && !r.Failed(); n-- {
+	const leastQueueBytes = 12 // an ID and the smallest step
+	for n := r.Count(leastQueueBytes); n > 0 && !r.Failed(); n-- {
 		queues = append(queues, ID(r.Uvarint()))
 	}
 	if r.Failed() || messages > maxPieceOrdinals {
