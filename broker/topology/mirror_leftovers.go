@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -107,7 +108,8 @@ func (v *vhost) finalName(x *Exchange) (name, obstacle string) {
 }
 
 // FinishExchange gives a pending exchange its original name. It needs level 6. The exchange that has this name is deleted, unless it delays
-// messages. In that case it gets a temporary name, because a publish may be on its way to the hidden queue.
+// messages. In that case it gets a temporary name, because a publish may be on its way to the hidden queue. The bindings that it
+// has gained since the promotion stay with the name.
 type FinishExchange struct{ VHost, Name string }
 
 func (FinishExchange) command() {}
@@ -128,6 +130,10 @@ func (t *Topology) finishExchange(c FinishExchange) (r Result, err error) {
 	if err := t.checkCopiedExchange(&x); err != nil {
 		return r, err
 	}
+	later, err := t.laterBindings(v, &x, pending.Name)
+	if err != nil {
+		return r, err
+	}
 	if old := v.exchanges[name]; old != nil && old.DelayQueue != 0 {
 		replaced := *old
 		replaced.Name = temporaryName(replacedPrefix, old, name)
@@ -137,7 +143,41 @@ func (t *Topology) finishExchange(c FinishExchange) (r Result, err error) {
 		_, r.Changes = v.removeBindings(v.bindings.to(end{replaced.Name, true}), r.Changes)
 	}
 	changes, err := t.renameInUse(x)
-	return Result{Changes: append(r.Changes, changes...)}, err
+	if r.Changes = append(r.Changes, changes...); err != nil {
+		return r, err
+	}
+	for _, b := range later {
+		if v.bindings.find(&b) == nil {
+			t.serial++
+			b.Serial = t.serial
+			r.Changes = append(r.Changes, v.bindingChange(BindingAdded, v.link(b)))
+		}
+	}
+	return r, nil
+}
+
+// laterBindings returns the bindings of the exchange that x replaces which are newer than x. The primary had deleted the older ones, but
+// clients rely on these. It fails if x cannot have one of them.
+func (t *Topology) laterBindings(v *vhost, x *Exchange, pendingName string) (list []Binding, err error) {
+	for _, old := range slices.AppendSeq(slices.Collect(v.bindings.from(x.Name)), v.bindings.to(end{x.Name, true})) {
+		if old.Serial <= x.Serial {
+			continue
+		}
+		b := *old
+		if b.ToExchange && b.Destination == pendingName {
+			b.Destination = x.Name
+		}
+		if b.Source == pendingName {
+			b.Source = x.Name
+		} else if b.Source == x.Name {
+			if err := t.checkBindingOfAnyLength(v, x, b); err != nil {
+				return nil, err
+			}
+		}
+		list = append(list, b)
+	}
+	slices.SortFunc(list, func(a, b Binding) int { return cmp.Compare(a.Serial, b.Serial) })
+	return list, nil
 }
 
 // withFinalName also undoes pendingArguments, if a policy gives the exchange the same alternate exchange under that name.

@@ -27,7 +27,7 @@ func TestFinishExchangeKeepsTheHiddenQueuesAndNeverReplacesANewerExchange(t *tes
 		}
 		for _, s := range []mirrorStep{
 			old, delayed("warren.pending.2.x", 2, 200),
-			putBinding{Binding{VHost: "/", Source: "amq.topic", Destination: "x", ToExchange: true, Serial: 400}},
+			putBinding{Binding{VHost: "/", Source: "amq.topic", Destination: "x", ToExchange: true, Serial: 150}},
 			putBinding{Binding{VHost: "/", Source: "warren.pending.2.x", Destination: "amq.direct", ToExchange: true, Serial: 401}},
 		} {
 			if _, err := top.ApplyMirror(encodeStep(s)); err != nil {
@@ -59,6 +59,52 @@ func TestFinishExchangeKeepsTheHiddenQueuesAndNeverReplacesANewerExchange(t *tes
 		}
 		if slices.ContainsFunc(result.Changes, func(c Change) bool { return c.Kind == QueueRemoved }) {
 			t.Errorf("seed %d: a queue is reported as removed", seed)
+		}
+	}
+}
+
+func TestFinishExchangeKeepsTheBindingsMadeAfterThePromotion(t *testing.T) {
+	delayed := Exchange{VHost: "/", Name: "x", Type: Delayed, Arguments: Arguments{"x-delayed-type": "fanout"}, DelayQueue: 1, Serial: 100}
+	for name, c := range map[string]struct {
+		old     Exchange
+		routing string // of the pending exchange
+		refused bool
+	}{
+		"plain":           {old: Exchange{VHost: "/", Name: "x", Type: Fanout, Serial: 100}, routing: "direct"},
+		"delayed":         {old: delayed, routing: "direct"},
+		"invalid binding": {old: delayed, routing: "x-consistent-hash", refused: true},
+	} {
+		top, pending := New(), delayed
+		pending.Name, pending.Arguments, pending.DelayQueue, pending.Serial = "warren.pending.2.x", Arguments{"x-delayed-type": c.routing}, 2, 200
+		binding := func(source, destination, key string) Binding {
+			return Binding{VHost: "/", Source: source, Destination: destination, ToExchange: true, RoutingKey: key}
+		}
+		copied := binding("x", "amq.direct", "copied")
+		copied.Serial = 101
+		for _, s := range []mirrorStep{putExchange{c.old, uint64(c.old.DelayQueue)}, putBinding{copied}, putExchange{pending, 1}} {
+			if _, err := top.ApplyMirror(encodeStep(s)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		later := []Binding{binding("x", "amq.direct", "out"), binding("amq.topic", "x", "in"), binding("x", "x", "loop")}
+		for _, b := range later {
+			if _, err := top.Apply(Bind{Binding: b}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before := top.AppendSnapshot(nil)
+		_, err := top.Apply(FinishExchange{"/", pending.Name})
+		if (err != nil) != c.refused || bytes.Equal(before, top.AppendSnapshot(nil)) != c.refused {
+			t.Fatalf("%s: got the error %v, want a refusal without a change: %t", name, err, c.refused)
+		}
+		checkIndexes(t, top)
+		for _, b := range later {
+			if !top.Bound(&b) {
+				t.Errorf("%s: the binding %q is lost", name, b.RoutingKey)
+			}
+		}
+		if top.Bound(&copied) != c.refused {
+			t.Errorf("%s: the binding that the primary had deleted exists: %t", name, !c.refused)
 		}
 	}
 }
