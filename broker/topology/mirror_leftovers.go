@@ -56,8 +56,20 @@ func (t *Topology) Leftovers() (list []Leftover) {
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b Leftover) int { return strings.Compare(a.String(), b.String()) })
+	texts := make(map[Leftover]string, len(list))
+	for _, l := range list {
+		texts[l] = l.String()
+	}
+	slices.SortFunc(list, func(a, b Leftover) int { return strings.Compare(texts[a], texts[b]) })
 	return list
+}
+
+// LeftoverQueue returns the element of Leftovers for one queue, or the zero Leftover. It does not search the other queues.
+func (t *Topology) LeftoverQueue(id queue.ID) Leftover {
+	if q := t.byID[id]; q != nil && q.aside {
+		return t.leftoverQueue(q)
+	}
+	return Leftover{}
 }
 
 func (t *Topology) leftoverQueue(q *Queue) Leftover {

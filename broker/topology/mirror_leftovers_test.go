@@ -108,3 +108,23 @@ func TestFinishExchangeKeepsTheBindingsMadeAfterThePromotion(t *testing.T) {
 		}
 	}
 }
+
+func TestLeftoverQueueAgreesWithTheList(t *testing.T) {
+	top := New()
+	q := Queue{ID: 1, VHost: "/", Name: "q", Durable: true, Group: 1}
+	successor := q
+	successor.ID = 2
+	for _, s := range []mirrorStep{putQueue{q}, setAside{1, "amq.kept.1.q"}, putQueue{successor}} {
+		if _, err := top.ApplyMirror(encodeStep(s)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if l := top.LeftoverQueue(1); !slices.Equal(top.Leftovers(), []Leftover{l}) || l.Successor != top.QueueByID(2) {
+		t.Errorf("got %v, but the list is %v", l, top.Leftovers())
+	}
+	for _, id := range []queue.ID{2, 3} {
+		if l := top.LeftoverQueue(id); l.Queue != nil {
+			t.Errorf("queue %d is the leftover %v", id, l)
+		}
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -169,7 +168,7 @@ func (f *Finisher) moveMessages(ctx context.Context, l topology.Leftover) error 
 
 // unchanged reports whether a leftover still has the same successor and obstacle. An operator can add a length limit at any time.
 func (f *Finisher) unchanged(l topology.Leftover) (same bool) {
-	f.Definitions.View(func(t *topology.Topology) { same = slices.Contains(t.Leftovers(), l) })
+	f.Definitions.View(func(t *topology.Topology) { same = t.LeftoverQueue(l.Queue.ID) == l })
 	return same
 }
 
