@@ -117,6 +117,9 @@ func (f *Finisher) finish(ctx context.Context, l topology.Leftover) error {
 	if counts.Unacked > 0 { // if-empty ignores these
 		return errors.New("a client has unacknowledged messages of the queue")
 	}
+	if counts.Ready > 0 { // a client could get the last one before the deletion, which would then succeed
+		return errors.New("the queue still has messages")
+	}
 	_, err = f.Definitions.Delete(ctx, *l.Queue, true, true, "")
 	return err
 }
