@@ -84,13 +84,20 @@ func (d *Definitions) Changed(changes []topology.Change) {
 			clear(d.queues)
 			clear(d.groups)
 			clear(d.here)
-			d.cfg.Edge.ForgetAll()
+			d.cfg.Edge.Reset(replicatedTargets(changes))
 		case topology.QueueAdded:
 			if c.Queue.Group != 0 {
 				d.queues[c.Queue.Group]++
 				d.groups[c.Queue.ID] = c.Queue.Group
 			} else if here(c.Queue, d.cfg.Self) {
 				d.here[c.Queue.ID] = struct{}{}
+			}
+		case topology.QueueMoved:
+			if from := d.groups[c.Queue.ID]; from != c.Queue.Group {
+				d.queues[from]--
+				d.queues[c.Queue.Group]++
+				d.groups[c.Queue.ID] = c.Queue.Group
+				d.cfg.Edge.Relocated(c.Queue.ID, targetOf(c.Queue))
 			}
 		case topology.QueueRemoved:
 			if group, ok := d.groups[c.Queue.ID]; ok {
@@ -101,6 +108,17 @@ func (d *Definitions) Changed(changes []topology.Change) {
 			d.cfg.Edge.Forget(c.Queue.ID)
 		}
 	}
+}
+
+// replicatedTargets returns the targets of the replicated queues that a list of changes adds.
+func replicatedTargets(changes []topology.Change) map[queue.ID]edge.Target {
+	targets := make(map[queue.ID]edge.Target)
+	for _, c := range changes {
+		if c.Kind == topology.QueueAdded && c.Queue.Group != TransientGroup {
+			targets[c.Queue.ID] = targetOf(c.Queue)
+		}
+	}
+	return targets
 }
 
 // View calls f with this node's copy of the definitions.

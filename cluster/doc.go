@@ -6,7 +6,7 @@
 //
 // # Locks
 //
-// Definitions.mu is taken before edge.Edge.mu. Engines.mu is taken before reconciler.mu and settingsGuard.mu.
+// Definitions.mu is taken before edge.Edge.mu. Engines.mu is taken before reconciler.mu, relocator.mu and settingsGuard.mu.
 package cluster
 
 import (
@@ -65,6 +65,15 @@ func Locate(m Meta, id queue.ID) (t edge.Target, ok bool) {
 		}
 	})
 	return t, ok
+}
+
+// Moving reports whether a queue has an active move to another group.
+func Moving(m Meta, id queue.ID) (yes bool) {
+	m.View(func(t *topology.Topology) {
+		q := t.QueueByID(id)
+		yes = q != nil && q.Move().Active
+	})
+	return yes
 }
 
 // here reports whether q is a transient queue hosted by the given process.

@@ -152,10 +152,16 @@ func (e *Engines) Changed(changes []topology.Change) {
 			for _, r := range e.running {
 				r.reconciler.guard.note(c)
 				r.reconciler.noteAll()
+				r.reconciler.relocator.noteAll()
 			}
 		case topology.QueueAdded, topology.QueueRemoved, topology.QueueChanged:
 			if r, ok := e.running[c.Queue.Group]; ok {
 				r.reconciler.note(c)
+			}
+		}
+		if c.Kind == topology.QueueMoved || (c.Kind == topology.QueueRemoved && c.Queue.Move().Number > 0) {
+			for _, r := range e.running { // any group may have a record of an earlier move
+				r.reconciler.relocator.note(c.Queue.ID)
 			}
 		}
 	}

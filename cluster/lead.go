@@ -121,6 +121,11 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 			defer cancel()
 			return l.Edge.Announce(ctx, group, term, e)
 		}
+		cfg.Resuming = func(ctx context.Context, e leader.EdgeID, id queue.ID, move uint64) (bool, error) {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return l.Edge.Resuming(ctx, group, e, id, move)
+		}
 	}
 	guard := newSettingsGuard(l.Lease)
 	if l.Lease != nil {
@@ -137,6 +142,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	defer cancel(nil)
 	reconciling.Go(func() { cancel(l.followFreeze(ctx, rec, cfg.Frozen)) })
 	reconciling.Go(func() { rec.run(ctx) })
+	reconciling.Go(func() { rec.relocator.run(ctx) })
 	reconciling.Go(func() { guard.run(ctx, rec) })
 	reconciling.Go(func() {
 		if cfg.SettingsVerified != nil && rec.verifySettings(ctx) {

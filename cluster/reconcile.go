@@ -55,18 +55,21 @@ type reconciler struct {
 	recent []queue.ID            // queues declared or deleted since the last periodic check
 	all    bool                  // set if the next pass must compare all queues with their definitions
 
-	clock leader.TimeSource
-	guard *settingsGuard
+	clock     leader.TimeSource
+	guard     *settingsGuard
+	relocator *relocator
 
 	freezeChanged chan struct{} // signals Leading.followFreeze
 }
 
 func newReconciler(group uint64, self leader.EdgeID, m Meta, log leader.Log, engine *leader.Engine, logger *slog.Logger) *reconciler {
-	return &reconciler{
+	r := &reconciler{
 		group: group, self: self, meta: m, log: log, engine: engine, logger: logger,
 		sealed: make(map[queue.ID]time.Time), wake: make(chan struct{}, 1),
 		noted: make(map[queue.ID]struct{}), all: true, guard: newSettingsGuard(nil), freezeChanged: make(chan struct{}, 1),
 	}
+	r.relocator = newRelocator(r)
+	return r
 }
 
 // note records that a queue was declared, changed or deleted. It never blocks.
@@ -318,7 +321,7 @@ func (r *reconciler) differencesAmong(queues []queue.ID, now time.Time) plan {
 // new, and the local definitions lag.
 type definition struct {
 	exists, deleted bool
-	elsewhere       bool // set with deleted if the queue is defined, but not in this group
+	elsewhere       bool // the queue is defined, but not in this group
 	settings        queue.Settings
 }
 
@@ -335,13 +338,15 @@ func (r *reconciler) compare(queues []queue.ID, visit func(id queue.ID, want *de
 				if q := t.QueueByID(id); q != nil && r.holds(q) {
 					wanted[i] = definition{exists: true, settings: t.Settings(q)}
 				} else {
-					wanted[i] = definition{deleted: id <= t.LastID(), elsewhere: q != nil}
+					wanted[i] = definition{deleted: id <= t.LastID() && (q == nil || q.Move().Number == 0), elsewhere: q != nil}
 				}
 			}
 		})
 		r.log.Locked(func(s *queue.State) {
 			for i, id := range part {
-				visit(id, &wanted[i], s.Queue(id))
+				if move, moved := s.Relocation(id); !moved || (move.Phase.Serves() && !wanted[i].elsewhere) { // the rest is the relocator's
+					visit(id, &wanted[i], s.Queue(id))
+				}
 			}
 		})
 	}

@@ -91,6 +91,7 @@ type PublishReply struct {
 	Status        uint32                 `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"` // broker/queue's Status
 	Refused       []uint32               `protobuf:"varint,3,rep,packed,name=refused,proto3" json:"refused,omitempty"`
 	Sealed        []uint64               `protobuf:"varint,4,rep,packed,name=sealed,proto3" json:"sealed,omitempty"` // queues that accepted nothing because they are being deleted
+	Away          []uint64               `protobuf:"varint,5,rep,packed,name=away,proto3" json:"away,omitempty"`     // queues that are moving or have moved to another group
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -149,6 +150,13 @@ func (x *PublishReply) GetRefused() []uint32 {
 func (x *PublishReply) GetSealed() []uint64 {
 	if x != nil {
 		return x.Sealed
+	}
+	return nil
+}
+
+func (x *PublishReply) GetAway() []uint64 {
+	if x != nil {
+		return x.Away
 	}
 	return nil
 }
@@ -3212,9 +3220,13 @@ func (x *RestoreStatus) GetDroppedOffsets() uint64 {
 }
 
 type AnnounceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Term  uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// From level 6, the request can instead concern one queue that has arrived in the group. "attached" is then set until the edge has resumed
+	// its subscriptions of that queue.
+	Queue         uint64 `protobuf:"varint,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	Move          uint64 `protobuf:"varint,4,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3259,6 +3271,20 @@ func (x *AnnounceRequest) GetGroup() uint64 {
 func (x *AnnounceRequest) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
+	}
+	return 0
+}
+
+func (x *AnnounceRequest) GetQueue() uint64 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
+}
+
+func (x *AnnounceRequest) GetMove() uint64 {
+	if x != nil {
+		return x.Move
 	}
 	return 0
 }
@@ -3404,12 +3430,13 @@ const file_edge_proto_rawDesc = "" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\fR\x05batch\x12\x10\n" +
-	"\x03seq\x18\x03 \x01(\x04R\x03seq\"j\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\"~\n" +
 	"\fPublishReply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\rR\x06status\x12\x18\n" +
 	"\arefused\x18\x03 \x03(\rR\arefused\x12\x16\n" +
-	"\x06sealed\x18\x04 \x03(\x04R\x06sealed\"L\n" +
+	"\x06sealed\x18\x04 \x03(\x04R\x06sealed\x12\x12\n" +
+	"\x04away\x18\x05 \x03(\x04R\x04away\"L\n" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x1a\n" +
@@ -3651,10 +3678,12 @@ const file_edge_proto_rawDesc = "" +
 	"\bnext_seq\x18\x05 \x01(\x04R\anextSeq\x12\x1a\n" +
 	"\bnumbered\x18\x06 \x01(\bR\bnumbered\x12\x16\n" +
 	"\x06copied\x18\a \x01(\x04R\x06copied\x12'\n" +
-	"\x0fdropped_offsets\x18\b \x01(\x04R\x0edroppedOffsets\";\n" +
+	"\x0fdropped_offsets\x18\b \x01(\x04R\x0edroppedOffsets\"e\n" +
 	"\x0fAnnounceRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"+\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\x04R\x05queue\x12\x12\n" +
+	"\x04move\x18\x04 \x01(\x04R\x04move\"+\n" +
 	"\rAnnounceReply\x12\x1a\n" +
 	"\battached\x18\x01 \x01(\bR\battached\"%\n" +
 	"\rLeaderRequest\x12\x14\n" +

@@ -91,7 +91,7 @@ func (e *Engine) handle(at *attachment, r Request) {
 }
 
 func (e *Engine) do(at *attachment, r Request) {
-	if at.waits(e, r) || (e.cfg.Frozen && at.refuseFrozen(r)) {
+	if at.waits(e, r) || (e.cfg.Frozen && at.refuseFrozen(r)) || e.refuseRelocated(at, r) {
 		return
 	}
 	switch r := r.(type) {

@@ -31,6 +31,9 @@ type Config struct {
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume
 	// subscriptions. An error means that the edge could not be reached.
 	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
+	// Resuming reports whether an edge has yet to resume a subscription of a queue that has arrived in the group with the given move. It is
+	// required if Edges lists any.
+	Resuming func(ctx context.Context, edge EdgeID, id queue.ID, move uint64) (bool, error)
 	// EdgeGone reports whether an edge's process is known to have exited. If so, the engine requeues the edge's messages without waiting
 	// for its delivery lease to expire. EdgeGone must never return true for a running edge, which could still be delivering them.
 	EdgeGone func(EdgeID) bool

@@ -168,7 +168,7 @@ func (e *Engine) beginDrain(id queue.ID) bool {
 		return false
 	case !q.draining():
 		q.drainDeadline = time.Now().Add(drainTimeout)
-		q.dismiss()
+		q.dismiss(ErrNoQueue)
 		q.Schedule()
 	}
 	return true

@@ -43,7 +43,11 @@ func (w *writes) count(log Log, vhosts *stats.VHosts, touched []queue.ID) {
 	}
 	log.Locked(func(s *queue.State) {
 		for _, id := range touched {
-			w.record(id, s.Queue(id))
+			sq := s.Queue(id)
+			if _, known := w.counted[id]; !known && sq != nil && arrives(s, id) { // another group has counted these messages
+				w.counted[id] = sq.Published()
+			}
+			w.record(id, sq)
 		}
 	})
 	for vhost, n := range w.fresh {

@@ -53,6 +53,8 @@
 // An edge resends its uncommitted settlements, and the leader applies them before it delivers from their queues again. A Span identifies
 // a delivery by sequence number and requeue count. Each logged requeue raises the count, so a repeated settlement has no effect.
 //
+// A queue that moves to another group goes through a takeover of its own (relocation.go).
+//
 // # Eviction
 //
 // After 4 s without a request, the leader evicts an edge: it requeues the edge's messages, ignores late acknowledgements, and replaces a

@@ -26,6 +26,8 @@ type Engine struct {
 	browsed  StreamOpener  // guarded by browsing
 
 	deliveryEvents atomic.Uint64
+	holds          atomic.Int32 // the calls of Hold that have suspended their queues
+	hasHeld        atomic.Bool  // whether there ever was such a call
 
 	// Only Run's goroutine may use the remaining fields, except for any atomic values in them.
 	queues     map[queue.ID]*queueRuntime
@@ -182,8 +184,8 @@ func (e *Engine) touched(id queue.ID) {
 		e.log.Locked(func(s *queue.State) {
 			if sq := s.Queue(id); sq != nil {
 				e.releaser.Watch(sq)
-				if busy(sq) {
-					q = e.newRuntime(sq)
+				if busy(sq) || arrives(s, id) {
+					q = e.newRuntime(s, sq)
 				}
 			} else {
 				e.releaser.Forget(id)
@@ -209,7 +211,12 @@ func busy(sq *queue.Queue) bool {
 		s.MessageTTL.Set || s.Expires.Set || s.MaxLength.Set || s.MaxLengthBytes.Set || s.MaxAge.Set
 }
 
-// forget drops the runtime state of a deleted queue and cancels its consumers.
+func arrives(s *queue.State, id queue.ID) bool {
+	r, _ := s.Relocation(id)
+	return r.Phase == queue.Arriving
+}
+
+// forget drops the runtime state of a queue that was deleted or is moving, and cancels its consumers.
 func (e *Engine) forget(q *queueRuntime) {
 	delete(e.queues, q.id)
 	delete(e.lastAtStart, q.id) // if this queue ID reappears, a stale entry could wrongly clear the redelivered flag of its messages
@@ -220,13 +227,22 @@ func (e *Engine) forget(q *queueRuntime) {
 	q.withdrawOffer()
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)
+	delete(e.excess, q.id)
 	q.deadLetters.Close()
-	q.dismiss()
+	q.dismiss(e.Explain(q.id, ErrNoQueue))
 }
 
 // runtimeOf returns the runtime state of a queue, and creates it on first use. It returns nil if the group does not have the queue, or if
-// the queue is deleted and remains only to forward its dead letters.
+// the queue is deleted and remains only to forward its dead letters, or if a move has suspended it.
 func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
+	if q := e.resumable(id); q != nil && !q.suspended() {
+		return q
+	}
+	return nil
+}
+
+// resumable is like runtimeOf, but also returns a suspended queue.
+func (e *Engine) resumable(id queue.ID) *queueRuntime {
 	if q := e.queues[id]; q != nil {
 		if q.draining() {
 			return nil
@@ -234,7 +250,11 @@ func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 		return q
 	}
 	var q *queueRuntime
-	e.store.With(id, func(sq *queue.Queue) { q = e.newRuntime(sq) })
+	e.log.Locked(func(s *queue.State) {
+		if sq := s.Queue(id); sq != nil {
+			q = e.newRuntime(s, sq)
+		}
+	})
 	if q != nil {
 		q.start()
 	}

@@ -12,18 +12,18 @@ import (
 func (q *queueRuntime) Schedule()                  { q.e.dirty[q.id] = struct{}{} }
 func (q *queueRuntime) ScheduleIn(d time.Duration) { q.ScheduleBy(time.Now().Add(d)) }
 func (q *queueRuntime) ScheduleBy(at time.Time)    { q.e.loop.By(&q.timer, at) }
-func (q *queueRuntime) Serving() bool              { return q.e.serving }
+func (q *queueRuntime) Serving() bool              { return q.e.serving && q.arriving == 0 }
 func (q *queueRuntime) Removed() bool              { return q.e.queues[q.id] != q }
 
 func (q *queueRuntime) MayDeliver() bool {
-	if q.e.resigning || q.msgs.Mark.Lowering() {
+	if q.e.resigning || q.suspended() || q.msgs.Mark.Lowering() {
 		return false
 	}
 	return q.checkLease()
 }
 
 func (q *queueRuntime) UnackedChanged() {
-	if q.msgs.ReportsUnacked() {
+	if q.msgs.ReportsUnacked() && q.arriving == 0 {
 		q.e.control.toReport[q.id] = struct{}{}
 	}
 }

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 )
@@ -33,6 +34,9 @@ type Lease struct {
 
 	until   atomic.Pointer[time.Time]
 	revoked atomic.Bool
+
+	superseded atomic.Bool
+	first      *Lease // the start of the series of successors, or nil
 }
 
 // Extend makes the lease last until LeaseDuration after from.
@@ -41,7 +45,15 @@ func (l *Lease) Extend(from time.Time) {
 	l.until.Store(&until)
 }
 
-// Revoke ends the lease permanently.
+// Successor returns a lease that continues l for later deliveries. l then runs out, because the caller extends only the successor.
+func (l *Lease) Successor() *Lease {
+	next := &Lease{Leading: l.Leading, first: cmp.Or(l.first, l)}
+	next.until.Store(l.until.Load())
+	l.superseded.Store(true)
+	return next
+}
+
+// Revoke ends the lease permanently. For the first lease of a series, that includes all its successors.
 func (l *Lease) Revoke() { l.revoked.Store(true) }
 
 // Expired reports whether the deliveries under this lease may have gone to another consumer by now.
@@ -49,14 +61,14 @@ func (l *Lease) Expired(now time.Time) bool {
 	if l == nil {
 		return false
 	}
-	if l.revoked.Load() {
+	if l.revoked.Load() || (l.first != nil && l.first.revoked.Load()) {
 		return true
 	}
 	// Check the wall clock too. The monotonic clock stops while a machine is suspended, so it could make an expired lease look valid.
 	if until := l.until.Load(); until != nil && now.Before(*until) && now.UnixNano() < until.UnixNano() {
 		return false
 	}
-	return l.Leading == nil || !l.Leading()
+	return l.Leading == nil || l.superseded.Load() || !l.Leading()
 }
 
 // Leased reports whether the engine is running and no other node can be leading its group.

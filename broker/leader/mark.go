@@ -73,21 +73,12 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 			done()
 		}
 	}
-	for id, q := range e.queues {
+	for _, q := range e.queues {
 		q.withdrawOffer()
-		if e.cfg.Term == 0 || e.cfg.Frozen || !include(q) {
-			continue
+		if e.cfg.Term != 0 && !e.cfg.Frozen && include(q) {
+			open++
+			q.lowerMark(one)
 		}
-		to := q.msgs.FinalMark()
-		if !q.msgs.Mark.BeginLower(to) {
-			continue
-		}
-		open++
-		e.control.Submit(queue.Mark{Queue: id, Seq: to, Term: e.cfg.Term}, func(queue.Result) {
-			q.msgs.Mark.EndLower(to)
-			q.Schedule()
-			one()
-		})
 	}
 	// This node's own edge cannot resend its acknowledgements once the node has stopped, and the next leader removes presettled messages.
 	if e.control.gathering.active() || len(e.presettling.releasing) > 0 {
@@ -95,6 +86,20 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 		e.control.afterCommit(one)
 	}
 	one()
+}
+
+// lowerMark lowers the delivery mark to what was really delivered, and calls done when that is committed.
+func (q *queueRuntime) lowerMark(done func()) {
+	to := q.msgs.FinalMark()
+	if !q.msgs.Mark.BeginLower(to) {
+		done()
+		return
+	}
+	q.e.control.Submit(queue.Mark{Queue: q.id, Seq: to, Term: q.e.cfg.Term}, func(queue.Result) {
+		q.msgs.Mark.EndLower(to)
+		q.Schedule()
+		done()
+	})
 }
 
 // CancelResign undoes Resign after a failed leadership transfer.

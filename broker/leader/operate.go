@@ -60,7 +60,11 @@ func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operate
 			q.upToDate()
 			numbers := slices.Compact(slices.Sorted(slices.Values(o.Numbers)))
 			op := &operation{e: e, id: id, Operation: o, left: numbers}
-			op.done = func() { done(op.result, nil) }
+			q.operations++
+			op.done = func() {
+				q.operations--
+				done(op.result, nil)
+			}
 			op.advance()
 		}
 	})
@@ -88,7 +92,7 @@ func (o *operation) advance() {
 	}
 	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < dlx.MaxBytesInFlight {
 		number := o.left[0]
-		q := o.e.runtimeOf(o.id)
+		q := o.e.resumable(o.id)
 		if q == nil { // the queue was deleted
 			o.left = nil
 			break

@@ -24,6 +24,7 @@ type queueRuntime struct {
 	deadLetters *dlx.Forwarder
 
 	lifecycle
+	relocation
 	direct       directConsumers
 	drains       []pendingDrain
 	settling     []longSettlement
@@ -36,12 +37,16 @@ type queueRuntime struct {
 }
 
 // newRuntime builds the runtime state for a stored queue. The caller holds the state's lock, and calls start after releasing it.
-func (e *Engine) newRuntime(sq *queue.Queue) *queueRuntime {
+func (e *Engine) newRuntime(s *queue.State, sq *queue.Queue) *queueRuntime {
+	q := &queueRuntime{e: e, id: sq.ID(), settings: sq.Settings(), lifecycle: lifecycle{used: time.Now()}}
+	if r, _ := s.Relocation(q.id); r.Phase == queue.Arriving && !e.cfg.Frozen {
+		q.arriving = r.Number
+		e.noteInherited(s, sq)
+	}
 	seen := sq.Mark()
 	if last, ok := e.lastAtStart[sq.ID()]; ok {
 		seen = min(seen, last)
 	}
-	q := &queueRuntime{e: e, id: sq.ID(), settings: sq.Settings(), lifecycle: lifecycle{used: time.Now()}}
 	q.msgs = tracker.New(&e.trackerEnv, q, sq, &q.settings, seen)
 	q.msgs.Excess = e.excess[q.id]
 	q.deadLetters = dlx.New(&e.deadLetterEnv, q, q.id, &q.settings)
@@ -55,6 +60,9 @@ func (q *queueRuntime) start() {
 	q.timer.Do = q.Schedule
 	q.e.queues[q.id] = q
 	q.Schedule()
+	if q.arriving > 0 {
+		q.awaitEdges()
+	}
 }
 
 func (q *queueRuntime) sync(sq *queue.Queue) {
@@ -112,6 +120,7 @@ func (q *queueRuntime) serve() {
 	case len(q.settling) > 0 && q.continueSettling(q.msgs.StepRemoval):
 	case q.draining():
 		q.drainDeleted()
+	case q.suspended():
 	case q.dispatch.Traits().KeepsMessages:
 		q.dispatch.Serve()
 		q.msgs.EnforceRetention()
@@ -140,13 +149,16 @@ func (q *queueRuntime) serve() {
 	q.reviewOffer(dispatched)
 }
 
-// dismiss cancels the consumers of a deleted queue.
-func (q *queueRuntime) dismiss() {
+// dismiss cancels the consumers of a queue that was deleted or is moving.
+func (q *queueRuntime) dismiss(reason error) {
 	for _, c := range q.dispatch.RemoveAll() {
 		s := c.Sink.(*sub)
 		s.endReservation()
-		s.at.out.Send(Cancelled{Sub: s.id, Err: ErrNoQueue})
+		s.at.out.Send(Cancelled{Sub: s.id, Err: reason})
 		delete(s.at.subs, s.id)
+		if at := q.e.edges[s.at.edge]; at != nil { // the edge may be reconnecting, and the queue may come back
+			delete(at.before, s.id)
+		}
 	}
 	q.drains = nil
 }

@@ -22,7 +22,7 @@ func (at *attachment) buffers(r Request) bool {
 
 // resume restores a subscription made on an earlier gRPC stream or at an earlier leader.
 func (e *Engine) resume(at *attachment, r Resume) {
-	q := e.runtimeOf(r.Queue)
+	q := e.resumable(r.Queue)
 	old := at.before[r.Sub]
 	delete(at.before, r.Sub)
 	if q == nil {
@@ -40,7 +40,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	s := newSub(at, r.Sub, q, r.Consumer, !r.Cancelled)
 	rivals := q.dispatch.Conflicting(&s.Consumer, previous)
 	err := q.dispatch.Open(&s.Consumer, previous)
-	if len(rivals) > 0 && e.serving { // the edge resumed too late: another consumer has subscribed since, and one of the two is exclusive
+	if len(rivals) > 0 && q.Serving() { // the edge resumed too late: another consumer has subscribed since, and one of the two is exclusive
 		err = ErrExclusive
 	}
 	if err != nil {

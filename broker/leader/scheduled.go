@@ -126,7 +126,13 @@ func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleCha
 
 func (e *Engine) submitCounted(ctx context.Context, command queue.Command) (uint64, error) {
 	return call(ctx, e, func(done func(uint64, error)) {
-		e.control.Submit(command, func(a queue.Result) { done(a.Count, nil) })
+		e.control.Submit(command, func(a queue.Result) {
+			if a.Status == queue.NoQueue {
+				done(0, ErrNoQueue)
+				return
+			}
+			done(a.Count, nil)
+		})
 	})
 }
 

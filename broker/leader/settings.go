@@ -102,7 +102,7 @@ func (e *Engine) settingsVerified() {
 		if q.Removed() {
 			continue
 		}
-		if overflowed := q.msgs.Resume(); overflowed && brief && !q.draining() && !q.msgs.Revising() {
+		if overflowed := q.msgs.Resume(); overflowed && brief && !q.draining() && !q.suspended() && !q.msgs.Revising() {
 			// The consumers that arrived during the wait must not get the messages that were over the limit.
 			q.dispatch.Elect()
 			q.msgs.CatchUp(e.releaser.Restoring(q.id, q.partlyLoaded), q.dispatch.ClientWaits() && !q.settings.Paused)

@@ -65,22 +65,28 @@ func (e *Engine) limitTakeover() {
 	e.loop.At(&check, began.Add(takeoverPoll))
 }
 
-// startBusyQueues starts the queues that may have work even without consumers. It also records each queue's last sequence number in
-// lastAtStart. Later messages need no redelivered flag even if an earlier leader's mark covers them, because that leader never saw them.
+// noteInherited records the last sequence number of a queue that another engine has served. Later messages need no redelivered flag even
+// if that engine's mark covers them, because it never saw them.
+func (e *Engine) noteInherited(s *queue.State, sq *queue.Queue) {
+	id := sq.ID()
+	if last := sq.NextSeq() - 1; sq.Mark() > last {
+		e.lastAtStart[id] = last
+	}
+	if next, messages, bytes := s.Excess(id); next > 0 {
+		e.excess[id] = &tracker.Excess{Next: next, Messages: messages, Bytes: bytes}
+	}
+}
+
+// startBusyQueues starts the queues that may have work even without consumers.
 func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
 	e.log.Locked(func(s *queue.State) {
 		for id := range s.Queues() {
 			sq := s.Queue(id)
 			e.releaser.Watch(sq)
-			if last := sq.NextSeq() - 1; sq.Mark() > last {
-				e.lastAtStart[id] = last
-			}
-			if next, messages, bytes := s.Excess(id); next > 0 {
-				e.excess[id] = &tracker.Excess{Next: next, Messages: messages, Bytes: bytes}
-			}
-			if _, presettled := s.Presettled(id); e.queues[id] == nil && (presettled || busy(sq)) {
-				list = append(list, e.newRuntime(sq))
+			e.noteInherited(s, sq)
+			if _, presettled := s.Presettled(id); e.queues[id] == nil && (presettled || busy(sq) || arrives(s, id)) {
+				list = append(list, e.newRuntime(s, sq))
 			}
 		}
 	})

@@ -59,6 +59,9 @@ func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, err
 			return queue.TxResult{}, err
 		}
 	}
+	if r.Command.Step == queue.TxPrepare && e.holds.Load() > 0 { // or a steady stream of transactions could keep the hold waiting
+		return queue.TxResult{}, fmt.Errorf("%w: %w", ErrUnavailable, ErrRelocated)
+	}
 	return call(ctx, e, func(done func(queue.TxResult, error)) {
 		if len(r.Command.Settlements) > 0 { // settling requires knowing which consumer holds each message, so wait until the takeover ends
 			e.afterTakeover(func() { e.transactWhenVerified(ctx, r, done) })
@@ -113,6 +116,10 @@ func (h txHost) Queue(id queue.ID) *tracker.Queue {
 		return q.msgs
 	}
 	return nil
+}
+
+func (h txHost) Relocated(id queue.ID) bool {
+	return errors.Is(h.e.Explain(id, ErrNoQueue), ErrRelocated)
 }
 
 func (h txHost) Unpin(msgs *tracker.Queue, t *queue.TxSettlement, committed bool) {

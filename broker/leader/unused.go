@@ -10,7 +10,7 @@ import (
 
 // abandoned calls Config.Unused if the queue is known to have lost its last consumer.
 func (q *queueRuntime) abandoned() {
-	if !q.e.serving || !q.hadConsumer || q.dispatch.Consumers() > 0 || q.draining() {
+	if !q.Serving() || !q.hadConsumer || q.dispatch.Consumers() > 0 || q.draining() {
 		return
 	}
 	q.used = time.Now()

@@ -20,6 +20,7 @@ type moment struct {
 	segments   *archive.Index
 	recordings *recordings // nil if there are none
 
+	copying      bool // the entry has pieces for the copy of a moving queue
 	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
 	refusesMoved bool // see State.refusesMoved
 }

@@ -219,6 +219,17 @@ func (b *Builder) index(section uint32) {
 // AddFrom copies messages from a sealed batch. It skips a message if keep returns false. The copies preserve the per-queue order, the
 // stamps and the duplicate checks. For a sub-batch, keep is called once, with the first ordinal.
 func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bool) error {
+	return b.AddRouted(batch, func(ordinal uint32, m *Message, to []ID) []ID {
+		if keep(ordinal, m) {
+			return to
+		}
+		return nil
+	})
+}
+
+// AddRouted is like AddFrom, but addresses each message to the queues that route returns, and skips it if there are none. The function
+// gets the message's queues in ascending order, and must not modify them.
+func (b *Builder) AddRouted(batch []byte, route func(ordinal uint32, m *Message, to []ID) []ID) error {
 	p, err := openPublish(batch)
 	if err != nil {
 		return err
@@ -234,8 +245,8 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 				return err
 			}
 			m := raw.asPublished()
-			if keep(ordinal, &m) {
-				b.Add(s.Queues, &m)
+			if to := route(ordinal, &m, s.Queues); len(to) > 0 {
+				b.Add(to, &m)
 			}
 			ordinal += uint32(raw.Ordinals())
 		}

@@ -31,11 +31,12 @@ func (c Revise) Command() Command {
 func (q *Queue) Revision() uint64 { return q.revision }
 
 func (s *State) configure(c Revise) Result {
-	if c.Queue == 0 {
+	id, here := s.stored(c.Queue)
+	if id == 0 || !here {
 		return Result{Status: NoQueue}
 	}
 	s.level = max(s.level, c.Settings.level())
-	q, isNew := s.getOrCreate(c.Queue)
+	q, isNew := s.getOrCreate(id)
 	if c.Revision < q.revision {
 		return Result{Status: Stale}
 	}

@@ -40,6 +40,7 @@ import (
 //	freeze    80, epoch u64, frozen u8, forced epoch u64, copy epoch u64
 //	mirroring 81, epoch u64
 //	mirror    82, queue u64, see mirror.go
+//	relocate  84, queue u64, number u64, step u8
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -94,6 +95,7 @@ const (
 
 	tagMirror   = 82
 	tagMarkLost = 83
+	tagRelocate = 84
 
 	tagMirrorClaims = 90
 
@@ -183,6 +185,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.append(dst)
 	case Mirroring:
 		return appendTag(dst, tagMirroring, ID(c.Epoch))
+	case Relocate:
+		return c.append(dst)
 	case MarkLost:
 		return appendTag(dst, tagMarkLost, c.Queue)
 	case Renew:
@@ -361,6 +365,8 @@ func (r *reader) command() (Command, error) {
 		c = Freeze{Epoch: uint64(q), Frozen: r.Bool(), ForcedEpoch: r.Uint64(), CopyEpoch: r.Uint64()}
 	case tagMirroring:
 		c = Mirroring{Epoch: uint64(q)}
+	case tagRelocate:
+		c = r.relocate(q)
 	case tagMarkLost:
 		c = MarkLost{Queue: q}
 	case tagRenew:

@@ -17,9 +17,15 @@ const (
 // enterEpoch advances a queue's sequence numbers to a new recovery epoch. If the recovery lost the queue, enterEpoch re-creates it without
 // settings, which a later command supplies.
 func (s *State) enterEpoch(c Renew) Result {
-	q, _ := s.getOrCreate(c.Queue)
+	r, moved := s.relocations[c.Queue]
+	if r.Phase == Gone { // the recovery has lost the queue's return
+		r.Phase = Present
+		s.setRelocation(c.Queue, r)
+	}
+	id, _ := s.stored(c.Queue)
+	q, _ := s.getOrCreate(id)
 	epoch := c.Life
-	if q.RestoreProgress().Numbered || s.freeze.Epoch > 0 { // a restored, copied or promoted queue may already use this epoch or a later one
+	if q.RestoreProgress().Numbered || s.freeze.Epoch > 0 || moved { // a restored, copied, promoted or moved queue may already use this epoch
 		epoch = max(epoch, q.nextEpoch())
 	}
 	q.moveToEpoch(epoch)

@@ -94,7 +94,7 @@ func (s *State) applyFrozen(m moment, c Command) Result {
 	case Publish:
 		c.Refuse = true
 		return s.publish(m, c)
-	case Freeze, Level, Configure, Revise, Forget, Unseal, CloseSegment, CommitSegment, ReturnSegment, OffloadSegment, RecallSegment:
+	case Freeze, Level, Configure, Revise, Relocate, Forget, Unseal, CloseSegment, CommitSegment, ReturnSegment, OffloadSegment, RecallSegment:
 		return s.apply(m, c)
 	case Tx: // a prepared part must follow its decision, and beginPart refuses new ones
 		_, loses := c.Step.lossCounter()

@@ -60,12 +60,13 @@ type Status uint8
 
 // The outcomes of a command.
 const (
-	Applied  Status = iota + 1 // the command took effect
-	Repeated                   // the publish batch is a duplicate; it is confirmed but not appended again
-	Gap                        // the publish batch is out of sequence; the edge must resend from Result.Seq + 1
-	Stale                      // the publish batch is from an old session epoch; it is rejected permanently
-	NoQueue                    // the command's queue is not in this group
-	ReadOnly                   // the group is frozen, and the command had no effect
+	Applied   Status = iota + 1 // the command took effect
+	Repeated                    // the publish batch is a duplicate; it is confirmed but not appended again
+	Gap                         // the publish batch is out of sequence; the edge must resend from Result.Seq + 1
+	Stale                       // the publish batch is from an old session epoch; it is rejected permanently
+	NoQueue                     // the command's queue is not in this group
+	ReadOnly                    // the group is frozen, and the command had no effect
+	Relocated                   // the publish batch had no effect and never will, because a queue is moving or has moved; see VoidedBatches
 )
 
 func (s Status) String() string {
@@ -82,6 +83,8 @@ func (s Status) String() string {
 		return "no queue"
 	case ReadOnly:
 		return "read-only"
+	case Relocated:
+		return "relocated"
 	default:
 		return fmt.Sprintf("Status(%d)", uint8(s))
 	}
@@ -96,6 +99,8 @@ type Result struct {
 	Refused []uint32
 	// Sealed, for a Publish, lists the target queues that are being deleted, in ascending order. These queues stored nothing.
 	Sealed []ID
+	// Away, for a Publish with the status Relocated, lists the target queues that the group does not serve now, in ascending order.
+	Away []ID
 	// Count is the number of messages or dead letters affected by the command (see also Requeue and Seal). For an applied Publish, it is
 	// the number of dropped duplicates, summed over all queues.
 	Count uint64

@@ -68,7 +68,7 @@ func (s *State) appendLevel(dst []byte) []byte {
 		dst = s.segments.History.Append(dst)
 	}
 	if s.level >= level.Sixth {
-		dst = s.appendExcess(s.appendLosses(s.lineage.Append(dst)))
+		dst = s.appendRelocations(s.appendExcess(s.appendLosses(s.lineage.Append(dst))))
 	}
 	if s.level >= level.Trial {
 		dst = s.trial.append(dst)
@@ -119,6 +119,7 @@ func (s *State) restoreLevel(r *reader) error {
 		s.lineage = lineage.Read(&r.Reader)
 		s.restoreLosses(r)
 		s.restoreExcess(r)
+		s.restoreRelocations(r)
 	}
 	if s.level >= level.Trial {
 		s.trial.restore(r)

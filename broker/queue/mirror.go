@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// mirror applies one piece of a Recording to the copy of a queue in a frozen group. It keeps the source's numbers, bypasses limits and
-// deduplication, and is safe to repeat. Result.Status is:
+// mirror applies one piece of a Recording to the copy of a queue in a frozen group, or of a moving queue. It keeps the source's numbers,
+// bypasses limits and deduplication, and is safe to repeat. Result.Status is:
 //
 //   - Applied if the copy now has the piece;
 //   - Gap if the copy lacks an earlier piece;
@@ -50,6 +50,7 @@ const (
 	stepSetOffsets
 	stepCountTrimmed
 	stepAddShared
+	stepHandover
 )
 
 // maxMirroredNumber leaves room for the numbers that a copy assigns after a promotion.
@@ -62,7 +63,7 @@ func (c mirror) Level() uint64 { return stepLevel(c.step) }
 
 func stepLevel(step mirrorStep) uint64 {
 	switch step.(type) {
-	case *countTrimmed, *addShared:
+	case *countTrimmed, *addShared, *handover:
 		return level.Sixth
 	}
 	return level.Fifth
@@ -87,6 +88,8 @@ func (r *reader) mirrorStep() mirrorStep {
 		return r.addMessages()
 	case stepAddShared:
 		return r.addShared()
+	case stepHandover:
+		return r.handover()
 	case stepCovering:
 		return r.covering()
 	case stepKeepLive:
@@ -140,7 +143,7 @@ func (r *reader) listKind() listKind {
 func (s *State) applyMirror(m moment, c mirror) Result {
 	s.level = max(s.level, c.Level())
 	s.openLedgers()
-	if !s.freeze.Frozen {
+	if !s.freeze.Frozen && !m.copying {
 		return Result{Status: Stale}
 	}
 	if q := s.queues[c.queue]; q == nil || q.unconfigured() {

@@ -15,9 +15,11 @@ type Queue struct {
 	settings *Settings // immutable and without the name; see sharedSettings
 	revision uint64    // settings revision; see Revise
 	sealed   bool
-	next     uint64 // sequence number of the next message, starting at 1
-	mark     uint64
-	bytes    uint64 // size of the messages in list, which excludes a stream's segments
+	// inTransit is set if the queue is held or is a copy. Its ID is then a CopyID, and it counts in no totals.
+	inTransit bool
+	next      uint64 // sequence number of the next message, starting at 1
+	mark      uint64
+	bytes     uint64 // size of the messages in list, which excludes a stream's segments
 
 	heldMessages, heldBytes uint64 // count and size of the unacknowledged messages, as last logged by the leader (see Held)
 

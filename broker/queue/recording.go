@@ -38,7 +38,7 @@ func (s *State) ChangedAfter(since uint64) iter.Seq[*Queue] {
 			return
 		}
 		for _, q := range s.queues {
-			if changedAfter(q.changed, since) && !yield(q) {
+			if changedAfter(q.changed, since) && !q.inTransit && !yield(q) {
 				return
 			}
 		}
@@ -57,7 +57,9 @@ func (s *State) StoredBytes() uint64 {
 	bytes := t.Bytes + t.ScheduledBytes + storedMessageBytes*(t.Messages+t.Scheduled+t.DeadLetters)
 	if t.DeadLetters > 0 {
 		for _, q := range s.holding {
-			bytes += q.deadBytes
+			if !q.inTransit {
+				bytes += q.deadBytes
+			}
 		}
 	}
 	return bytes
@@ -89,6 +91,9 @@ type Recording struct {
 	since uint64
 	level uint64 // of the state at the start; no piece needs a higher one
 
+	started   uint64 // the last entry before the start
+	inTransit []ID   // the queues that were held or being copied at the start
+
 	uncopied      []*Queue // changed before the start; Copy or their next change copies them
 	queues        map[ID]*recordedQueue
 	deadLettering map[ID]struct{}
@@ -114,6 +119,10 @@ type recordedQueue struct {
 	scheduled []scheduledRecord
 	dead      []DeadLetter
 
+	since    uint64    // Recording.since, or 0 if the queue has arrived after that
+	moved    bool      // the group has not served the queue all the time, so the queue cannot be selected
+	handover *handover // see RecordQueue
+
 	cut  cutImage
 	copy copyPosition // set by Select
 }
@@ -133,7 +142,7 @@ func (s *State) Record(since uint64) *Recording {
 	r.uncopied = slices.Collect(s.ChangedAfter(since))
 	if s.totals.DeadLetters > 0 {
 		for _, q := range s.holding {
-			if q.dead.messages > 0 {
+			if q.dead.messages > 0 && !q.inTransit {
 				r.deadLettering[q.id] = struct{}{}
 			}
 		}
@@ -147,6 +156,7 @@ func (s *State) Record(since uint64) *Recording {
 			}
 		}
 	}
+	r.started, r.inTransit = s.index, s.InTransit()
 	s.recordings = append(s.recordings, r)
 	return r
 }
@@ -163,10 +173,14 @@ func (r *Recording) Copy(n int) (more bool) {
 
 // keep copies q, unless the recording has it already.
 func (r *Recording) keep(q *Queue) {
-	if r.queues[q.id] != nil {
+	if r.queues[q.id] != nil || q.inTransit {
 		return
 	}
-	recorded := &recordedQueue{id: q.id, source: q, start: q.image(r.since, true), removes: changedAfter(q.changed, r.since)}
+	since := r.since
+	if r.state.relocations[q.id].changed > since {
+		since = 0
+	}
+	recorded := &recordedQueue{id: q.id, source: q, since: since, start: q.image(since, true), removes: changedAfter(q.changed, since)}
 	im, lost := &recorded.start, r.state.losses[q.id]
 	im.presettled, im.lost, im.first = r.presettled[q.id].Range, lost.ranges, q.retainedFrom(lost)
 	if q.counts != nil && r.level >= level.Sixth {
@@ -200,7 +214,9 @@ func (rs *recordings) addScheduled(q *Queue, r scheduledRecord) {
 // addDeadLetters records the pending dead letters in numbers.
 func (rs *recordings) addDeadLetters(q *Queue, numbers Range) {
 	for _, r := range *rs {
-		r.deadLettering[q.id] = struct{}{}
+		if !q.inTransit {
+			r.deadLettering[q.id] = struct{}{}
+		}
 	}
 	rs.add(q, recordedDeadLetterBytes*int(rangeSize(numbers)), func(to *recordedQueue) { to.dead = q.AppendDeadLetters(to.dead, numbers) })
 }
@@ -214,8 +230,12 @@ func (r *Recording) Cut() (changed, deadLettering []ID, err error) {
 		return nil, nil, fmt.Errorf("the index of the messages added during one round exceeds %d MiB", maxRecordedBytes>>20)
 	}
 	for _, q := range r.queues {
-		q.cut, q.source = q.source.cutImage(r.since), nil
+		q.cut, q.source = q.source.cutImage(q.since), nil
+		q.moved = r.state.relocations[q.id].changed > r.started
 		r.copiedBytes += q.cut.memory()
+	}
+	for _, id := range append(r.inTransit, r.state.InTransit()...) {
+		r.queues[id] = &recordedQueue{id: id, moved: true}
 	}
 	return slices.Sorted(maps.Keys(r.queues)), slices.Sorted(maps.Keys(r.deadLettering)), nil
 }
@@ -234,6 +254,9 @@ func (r *Recording) Select(id ID, p Position) (bytes uint64, err error) {
 	q := r.queues[id]
 	if q == nil || q.source != nil || q.copy.known {
 		return 0, fmt.Errorf("%w: queue %d is selected twice, or is not among the changed queues of the cut", ErrMalformed, id)
+	}
+	if q.moved {
+		return 0, fmt.Errorf("queue %d: %w", id, ErrInTransit)
 	}
 	position, err := readPosition(p)
 	if err != nil {

@@ -125,7 +125,9 @@ func (q *recordedQueue) removalSteps(yield func(mirrorStep) bool) {
 		return
 	}
 	if !im.settings.Stream {
-		im.queueSteps(yield)
+		if im.queueSteps(yield) && q.handover != nil {
+			yield(q.handover)
+		}
 	} else if yield(im.trimStep(q.copy.first)) && im.trimmed > 0 {
 		yield(&countTrimmed{first: im.first, messages: im.trimmed})
 	}
@@ -145,19 +147,18 @@ func (im *queueImage) trimStep(copyFirst uint64) *trimStream {
 	return step
 }
 
-func (im *queueImage) queueSteps(yield func(mirrorStep) bool) {
+// queueSteps returns false if yield does.
+func (im *queueImage) queueSteps(yield func(mirrorStep) bool) bool {
 	if !im.keepSteps(im.last, yield) {
-		return
+		return false
 	}
 	if im.countsChanged && im.last[queuedList] > 0 && (!im.countSteps(yield) || !im.modificationSteps(yield)) {
-		return
+		return false
 	}
 	if im.duesChanged && !im.dueSteps(yield) {
-		return
+		return false
 	}
-	if im.last[queuedList] > 0 {
-		yield(&setDelivery{last: im.last[queuedList], mark: im.mark, bytes: im.bytes, presettled: im.presettled})
-	}
+	return im.last[queuedList] == 0 || yield(&setDelivery{last: im.last[queuedList], mark: im.mark, bytes: im.bytes, presettled: im.presettled})
 }
 
 // keepSteps yields the steps that remove the settled messages up to the given numbers.

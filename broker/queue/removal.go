@@ -76,14 +76,8 @@ func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
 
 // forget removes a queue and its contents. The queue's ledger is deleted too, so only the observers see these removals.
 func (s *State) forget(m moment, q *Queue) uint64 {
-	s.touch(q)
-	delete(s.queues, q.id)
-	delete(s.claims, q.id)
-	delete(s.presettled, q.id)
-	delete(s.losses, q.id)
-	delete(s.excess, q.id)
-	s.holding.remove(q)
-	s.setUnfinished(q.id, false)
+	s.unlist(q)
+	s.forgetAttributes(q.id)
 	q.recordDeletion(m)
 	all := Range{First: 0, Last: highest}
 	q.abandonSegment(m.segments, all)
@@ -95,6 +89,22 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	q.account(m, DiscardedWithQueue, held)
 	q.account(m, DeadLetterWithQueue, q.dead.messages)
 	return held + archived
+}
+
+// unlist takes a queue out of the state. The caller has removed it from the totals.
+func (s *State) unlist(q *Queue) {
+	s.touch(q)
+	delete(s.queues, q.id)
+	s.holding.remove(q)
+	s.setUnfinished(q.id, false)
+}
+
+// forgetAttributes drops what the state keeps about a queue outside of it.
+func (s *State) forgetAttributes(id ID) {
+	delete(s.claims, id)
+	delete(s.presettled, id)
+	delete(s.losses, id)
+	delete(s.excess, id)
 }
 
 // DropScheduled removes scheduled messages and records the reason in the ledger. The reason must be a ClassDiscarded counter.

@@ -14,6 +14,9 @@ func (s *State) PositionsAt(copied lineage.Point) map[ID]Position {
 	same := s.lineage.Contains(copied)
 	positions := make(map[ID]Position)
 	for _, q := range s.holding {
+		if q.inTransit {
+			continue
+		}
 		im := q.image(math.MaxUint64, false)
 		last := im.last
 		for r := range im.queued.runs() {

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
@@ -19,7 +20,7 @@ import (
 //	version u8 = 1, level uv, [last segment number uv: see hasSegments], [presettled ranges: see hasPresettled],
 //	[freeze state: see hasFreeze],
 //	then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
-//	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
+//	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, [from level 6: first voided batch uv], batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
 //	queues uv, by id: id uv as a delta, settings,
 //	    flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications, 128: ledger),
@@ -111,7 +112,10 @@ func (s *State) appendSessions(dst []byte) []byte {
 	for _, incarnation := range slices.Sorted(maps.Keys(s.sessions)) {
 		p := s.sessions[incarnation]
 		dst = binary.LittleEndian.AppendUint64(dst, incarnation)
-		dst = varint.AppendUvarints(dst, p.epoch, p.seq, uint64(len(p.refused)))
+		if dst = varint.AppendUvarints(dst, p.epoch, p.seq); s.level >= level.Sixth {
+			dst = binary.AppendUvarint(dst, p.voided)
+		}
+		dst = binary.AppendUvarint(dst, uint64(len(p.refused)))
 		for _, r := range p.refused {
 			dst = varint.AppendUvarints(dst, r.seq, uint64(len(r.ordinals)))
 			for _, o := range r.ordinals {
@@ -193,7 +197,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 		}
 		id += step
 		q := s.newQueue(id)
-		q.tx = s.txs.holds[id]
+		q.tx, q.inTransit = s.txs.holds[id], id&copyBit != 0 && s.relocations[id&^copyBit].Phase.inTransit()
 		s.settings.assign(q, r.settings())
 		if err := q.restore(&r, s.level); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
@@ -210,7 +214,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 		s.queues[id] = q
 		s.count(q)
 	}
-	if err := s.attachPromoted(r.promoted); err != nil {
+	if err := cmp.Or(s.attachPromoted(r.promoted), s.checkRelocated()); err != nil {
 		return nil, err
 	}
 	if s.level >= level.Fourth && r.Len() > 0 {
@@ -230,7 +234,10 @@ func (s *State) restoreSessions(r *reader) error {
 			return malformed("order of sessions")
 		}
 		p := progress{epoch: r.Uvarint(), seq: r.Uvarint()}
-		if p.seq == 0 {
+		if s.level >= level.Sixth {
+			p.voided = r.Uvarint()
+		}
+		if p.seq == 0 || p.voided > p.seq {
 			return malformed("session without a batch")
 		}
 		if err := r.refusals(&p); err != nil {

@@ -44,6 +44,9 @@ type State struct {
 	losses  map[ID]losses
 	excess  map[ID]excess
 
+	relocations map[ID]Relocation // from level 6
+	transit     map[ID]struct{}   // the queues that are held or being copied
+
 	retained retained.Store
 	segments archive.Index
 
@@ -63,6 +66,7 @@ type State struct {
 type progress struct {
 	epoch, seq uint64
 	refused    []refusal // ascending
+	voided     uint64    // the first of the latest VoidedBatches, or 0
 }
 
 // refusal records which messages of one batch were rejected, and which of its target queues were sealed for deletion.
@@ -125,7 +129,10 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 		m.recordings = &s.recordings
 	}
 	answers = make([]Result, len(e.Commands))
-	mirrored, current := s.beginMirroring(e.Commands)
+	mirrored, current := s.copying(e.Commands)
+	if m.copying = mirrored; !mirrored {
+		mirrored, current = s.beginMirroring(e.Commands)
+	}
 	if mirrored && !current {
 		for i := range answers {
 			answers[i].Status = Stale
@@ -179,7 +186,10 @@ func (s *State) apply(m moment, c Command) Result {
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.seal(q, c) })
 	case Unseal:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.unseal(q) })
+	case Relocate:
+		return s.relocate(m, c)
 	case Forget:
+		s.forgetRelocation(c.Queue)
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.forget(m, q) })
 	case Purge:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.purge(m, q, c) })
@@ -247,7 +257,7 @@ func (s *State) on(id ID, command func(*Queue) uint64) Result {
 }
 
 func (s *State) touch(q *Queue) {
-	if q.touched != s.applies {
+	if q.touched != s.applies && !q.inTransit {
 		q.touched = s.applies
 		s.touched = append(s.touched, q.id)
 	}
@@ -271,9 +281,17 @@ func (s *State) publish(m moment, c Publish) Result {
 	switch {
 	case c.Seq == 0 || c.Seq > p.seq+1:
 		return Result{Status: Gap, Seq: p.seq} // leave s.sessions unchanged: a new session epoch replaces the old one only when its batch 1 arrives
+	case p.voided > 0 && c.Seq >= p.voided && c.Seq-p.voided < VoidedBatches:
+		return Result{Status: Relocated, Seq: p.seq, Away: s.awayAmong(c.Sections)}
 	case c.Seq <= p.seq:
 		refused, sealed := p.refusedOf(c.Seq)
 		return Result{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
+	}
+	if away := s.awayAmong(c.Sections); len(away) > 0 {
+		p.advance(c.Seq+VoidedBatches-1, nil, nil)
+		p.voided = c.Seq
+		s.sessions[c.Session.Incarnation] = p
+		return Result{Status: Relocated, Seq: p.seq, Away: away}
 	}
 	s.level = max(s.level, c.Level()) // raise the level, so that later snapshots record the level required by this batch
 	var out outcome
@@ -483,12 +501,14 @@ func (s *State) Queue(id ID) *Queue { return s.queues[id] }
 // Each calls f for every queue in the group, in no particular order.
 func (s *State) Each(f func(*Queue)) {
 	for _, q := range s.queues {
-		f(q)
+		if !q.inTransit {
+			f(q)
+		}
 	}
 }
 
 // Queues lists the group's queues, ascending.
-func (s *State) Queues() iter.Seq[ID] { return slices.Values(s.ids()) }
+func (s *State) Queues() iter.Seq[ID] { return slices.Values(s.ids()[:s.QueueCount()]) } // each CopyID sorts last
 
 func (s *State) ids() []ID { return slices.Sorted(maps.Keys(s.queues)) }
 

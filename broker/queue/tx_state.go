@@ -125,7 +125,10 @@ func (t *transactions) record(id TxID, result TxResult) TxResult {
 
 // beginPart validates this log's part of a new transaction, and then commits or prepares it. It aborts a part that fails validation.
 func (s *State) beginPart(m moment, c Tx) TxResult {
-	refusal := s.checkSettlements(c.Settlements)
+	refusal := s.checkRelocations(c)
+	if refusal.Reason == 0 {
+		refusal = s.checkSettlements(c.Settlements)
+	}
 	if s.freeze.Frozen {
 		refusal = TxRefusal{Reason: TxTimedOut}
 	}

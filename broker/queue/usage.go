@@ -19,6 +19,9 @@ type Usage struct {
 func (s *State) Usage() Usage {
 	u := Usage{VHosts: make(map[string]uint64), Owners: make(map[Owner]uint64)}
 	for _, q := range s.holding {
+		if q.inTransit && s.relocations[q.id&^copyBit].Phase == Copying { // the source counts these messages
+			continue
+		}
 		u.VHosts[q.settings.VHost] += q.Bytes() + q.deadBytes + q.ScheduledBytes()
 		u.addOwned(q.list.owned)
 		u.addOwned(q.dead.owned)
@@ -208,6 +211,9 @@ type Totals struct {
 }
 
 func (t *Totals) add(q *Queue) {
+	if q.inTransit {
+		return
+	}
 	t.Messages += q.Messages()
 	t.Bytes += q.Bytes()
 	t.DeduplicationIDs += q.DeduplicationIDs()
@@ -220,6 +226,9 @@ func (t *Totals) add(q *Queue) {
 }
 
 func (t *Totals) remove(q *Queue) {
+	if q.inTransit {
+		return
+	}
 	t.Messages -= q.Messages()
 	t.Bytes -= q.Bytes()
 	t.DeduplicationIDs -= q.DeduplicationIDs()
@@ -234,7 +243,7 @@ func (t *Totals) remove(q *Queue) {
 // count adds q to the totals and updates the set of nonempty queues. Call s.totals.remove before changing a queue, and count afterward.
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
-	s.setUnfinished(q.id, q.unfinished())
+	s.setUnfinished(q.id, q.unfinished() && !q.inTransit)
 	if q.Messages()+q.dead.messages+q.Scheduled() > 0 {
 		s.holding.add(q)
 	} else {
@@ -282,7 +291,7 @@ func (s *State) setUnfinished(id ID, unfinished bool) {
 func (s *State) Unfinished() []ID { return slices.Sorted(maps.Keys(s.pending)) }
 
 // QueueCount returns the number of queues in the group.
-func (s *State) QueueCount() int { return len(s.queues) }
+func (s *State) QueueCount() int { return len(s.queues) - len(s.transit) }
 
 // Totals returns the sums over the group's queues.
 func (s *State) Totals() Totals { return s.totals }

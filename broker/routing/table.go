@@ -121,7 +121,7 @@ func neededChanges(changes []topology.Change) (needed []*topology.Change) {
 	for i := len(changes) - 1; i >= 0; i-- {
 		c := &changes[i]
 		switch {
-		case c.Kind == topology.QueueChanged, vhost != nil && c.VHost == vhost.VHost:
+		case c.Kind == topology.QueueChanged, c.Kind == topology.QueueMoved, vhost != nil && c.VHost == vhost.VHost:
 			continue
 		case c.Kind == topology.VHostRemoved:
 			vhost, exchange = c, nil

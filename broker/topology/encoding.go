@@ -42,6 +42,10 @@ const (
 	kindDeleteSuperStream
 	kindBindPartitions
 	kindFinishExchange
+	kindBeginMove
+	kindReportMove
+	kindEndMove
+	kindUnpinQueues
 )
 
 // EncodeCommand encodes a command for the meta group's log: a version byte, the kind, and the fields in order. Argument
@@ -133,7 +137,9 @@ func EncodeCommand(c Command) []byte {
 		w.binding(&c.Binding)
 		w.string(c.Connection)
 	default:
-		panic(fmt.Sprintf("topology: command of unknown kind %T", c))
+		if !w.moveCommand(c) {
+			panic(fmt.Sprintf("topology: command of unknown kind %T", c))
+		}
 	}
 	return w.buf
 }
@@ -214,8 +220,7 @@ func (r *reader) command() Command {
 	case kindUnbind:
 		return Unbind{Binding: r.binding(r.string()), Connection: r.string()}
 	default:
-		r.fail("unknown kind of command")
-		return nil
+		return r.moveCommand(kind)
 	}
 }
 
@@ -352,6 +357,7 @@ const (
 	flagSinceLevel3
 	flagSinceLevel4
 	flagAside
+	flagMove // a QueueMove follows the flags
 	flagsKnown
 )
 
@@ -372,7 +378,12 @@ func (w *writer) queueFlags(q *Queue) {
 	if q.sinceLevel3 {
 		flags |= flagSinceLevel3
 	}
-	w.byte(flags)
+	if q.move == nil {
+		w.byte(flags)
+		return
+	}
+	w.byte(flags | flagMove)
+	w.move(q.move)
 }
 
 func (r *reader) queueFlags(q *Queue) {
@@ -383,6 +394,9 @@ func (r *reader) queueFlags(q *Queue) {
 	q.AutoDelete, q.Paused = flags&flagAutoDelete != 0, flags&flagPaused != 0
 	q.sinceLevel3, q.sinceLevel4 = flags&flagSinceLevel3 != 0, flags&flagSinceLevel4 != 0
 	q.aside = flags&flagAside != 0
+	if flags&flagMove != 0 {
+		q.move = r.move()
+	}
 }
 
 func (w *writer) binding(b *Binding) {

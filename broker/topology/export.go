@@ -37,12 +37,21 @@ func (v vhostOutline) keepCopied(groups map[queue.ID]uint64) {
 		groups[q.ID] = q.Group
 	}
 	omitted := make(map[string]*Queue)
+	var moved []*Queue
 	for q := range v.queues.Ascend {
+		if q.move != nil {
+			moved = append(moved, q)
+		}
 		if q.Copied() {
 			groups[q.ID] = q.Group
 		} else {
 			omitted[q.Name] = q
 		}
+	}
+	for _, q := range moved { // or each report of a move's progress would resend all definitions
+		plain := *q
+		plain.move = nil
+		v.queues.ReplaceOrInsert(&plain)
 	}
 	var unbound []*indexedBinding
 	for b := range v.bindings.Ascend {

@@ -216,7 +216,7 @@ func (s putQueue) apply(t *Topology) ([]Change, error) {
 	kind := QueueAdded
 	switch old := t.byID[q.ID]; {
 	case old != nil && old.Copied() && sameQueue(old, &q):
-		kind, q.Group = QueueChanged, old.Group
+		kind, q.Group, q.move = QueueChanged, old.Group, old.move
 		t.forget(old)
 		t.revisions++
 	case old != nil, v.hasQueueNamed(q.Name):
@@ -278,7 +278,7 @@ func (s setAside) apply(t *Topology) ([]Change, error) {
 	}
 	q := &Queue{
 		ID: old.ID, VHost: old.VHost, Name: s.name, Durable: true, Arguments: t.asideArguments(old), Group: old.Group, User: old.User,
-		Paused: old.Paused, sinceLevel3: true, sinceLevel4: true, aside: true,
+		Paused: old.Paused, sinceLevel3: true, sinceLevel4: true, aside: true, move: old.move,
 	}
 	bindings := slices.Collect(v.bindings.to(end{old.Name, false}))
 	changes, err := dropQueue{s.id}.apply(t)

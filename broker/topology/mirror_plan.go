@@ -301,9 +301,9 @@ func (p *mirrorPlan) putQueues() {
 		}
 		want, old := p.want.byID[id], p.have.byID[p.localID(id)]
 		q := *want
-		q.ID, q.Home, q.HomeEpoch, q.Owner = p.localID(id), "", 0, ""
+		q.ID, q.Home, q.HomeEpoch, q.Owner, q.move = p.localID(id), "", 0, "", nil
 		if old != nil {
-			q.Group = old.Group
+			q.Group, q.move = old.Group, old.move
 		} else {
 			q.Group, p.err = p.Place(want)
 		}

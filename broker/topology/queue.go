@@ -22,7 +22,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 	}
 	q.Delays, q.Keeps = "", "" // only exchanges create hidden queues
 	q.Paused, q.sinceLevel3 = false, t.declarationLevel(c.Legacy) >= level.Third
-	q.aside = false
+	q.aside, q.move = false, nil
 	q.sinceLevel4 = t.declarationLevel(c.Legacy) >= level.Fourth
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {

@@ -13,19 +13,23 @@ import (
 type queueIndexes struct {
 	byID   map[queue.ID]*Queue
 	paused map[queue.ID]*Queue
+	moving map[queue.ID]*Queue
 	owned  index // exclusive queues by owning connection
 	homes  index // transient queues by home node
 	groups index // replicated queues by their group
 }
 
 func newQueueIndexes() queueIndexes {
-	return queueIndexes{make(map[queue.ID]*Queue), make(map[queue.ID]*Queue), make(index), make(index), make(index)}
+	return queueIndexes{make(map[queue.ID]*Queue), make(map[queue.ID]*Queue), make(map[queue.ID]*Queue), make(index), make(index), make(index)}
 }
 
 func (x *queueIndexes) index(q *Queue) {
 	x.byID[q.ID] = q
 	if q.Paused {
 		x.paused[q.ID] = q
+	}
+	if q.move != nil && q.move.Active {
+		x.moving[q.ID] = q
 	}
 	x.owned.add(q.Owner, q)
 	x.homes.add(q.Home, q)
@@ -35,13 +39,14 @@ func (x *queueIndexes) index(q *Queue) {
 func (x *queueIndexes) unindex(q *Queue) {
 	delete(x.byID, q.ID)
 	delete(x.paused, q.ID)
+	delete(x.moving, q.ID)
 	x.owned.remove(q.Owner, q)
 	x.homes.remove(q.Home, q)
 	x.groups.remove(groupKey(q.Group), q)
 }
 
 func (x *queueIndexes) cloneIndexes() *queueIndexes {
-	return &queueIndexes{maps.Clone(x.byID), maps.Clone(x.paused), x.owned.clone(), x.homes.clone(), x.groups.clone()}
+	return &queueIndexes{maps.Clone(x.byID), maps.Clone(x.paused), maps.Clone(x.moving), x.owned.clone(), x.homes.clone(), x.groups.clone()}
 }
 
 // index groups queues by a string key.

@@ -111,9 +111,10 @@ const (
 	BindingRemoved
 	VHostChanged    // a vhost's metadata or limits changed
 	PoliciesChanged // a vhost's policies changed; the resulting queue and exchange changes follow
-	QueueChanged    // the queue's settings or arguments changed
+	QueueChanged    // the queue's settings, arguments or group changed
 	ExchangeChanged // a policy changed the alternate exchange or deduplication; Exchange is the new value
 	ParametersChanged
+	QueueMoved // a move of the queue has begun or ended; see Queue.Move
 )
 
 // Change is one change to the definitions. A subscriber that applies changes in order never sees a resource without its dependencies. For
@@ -160,6 +161,14 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.reviseQueue(c)
 	case PauseQueue:
 		return t.pauseQueue(c)
+	case BeginMove:
+		return t.beginMove(c)
+	case ReportMove:
+		return t.reportMove(c), nil
+	case EndMove:
+		return t.endMove(c)
+	case UnpinQueues:
+		return t.unpinQueues(), nil
 	case DeleteQueue:
 		return t.deleteQueue(c)
 	case DeleteOwned:

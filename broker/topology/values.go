@@ -78,6 +78,8 @@ type Queue struct {
 	sinceLevel3 bool // declared at level 3 or later; if not, the arguments alone cannot enable deduplication
 	sinceLevel4 bool // declared, or given a control argument, at level 4 or later; if not, its control arguments are ignored
 	aside       bool // set aside by a standby, from level 5; see setAside
+
+	move *QueueMove // nil unless the queue was asked to move, from level 6; never modified
 }
 
 // Hidden reports whether q is the internal queue of an exchange.

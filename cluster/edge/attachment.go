@@ -58,8 +58,8 @@ type consumeLink struct {
 	broken chan struct{}
 	once   sync.Once
 	window deliveryWindow
-	lease  *leader.Lease // lease for the deliveries received over this link
-	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
+	lease  atomic.Pointer[leader.Lease] // lease for the deliveries received over this link
+	pings  []time.Time                  // send times of the unanswered pings; guarded by attachment.mu
 
 	resumes resumes // guarded by attachment.mu
 }
@@ -90,6 +90,7 @@ func (a *attachment) add(s *subscription) error {
 	if a.over {
 		return leader.ErrNoQueue // match the error from attachment.abandon
 	}
+	s.home.Store(a)
 	a.subs[s.id] = s
 	a.queue(s, true)
 	return nil
@@ -213,35 +214,11 @@ func (a *attachment) resumption() []leader.Request {
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
 		s := a.subs[id]
-		s.outcomes[leader.Unseen] = nil
-		s.resumed = s.resumed || s.unacked.Len() > 0
-		s.drainSent = false   // the next flush resends the drain request
-		s.releaseSent = false // the Resume request creates the subscription again
-		if s.direct != nil {
-			s.direct.drain = nil
-		}
-		firstNew := len(a.unsettled)
-		s.numberModified(nil)
-		for kind, spans := range s.outcomes {
-			if len(spans) > 0 {
-				s.newSettle(leader.Outcome(kind), 0)
-			}
-		}
-		uncommitted := append(sent[id], a.unsettled[firstNew:]...)
-		s.cancel = false // the Resume request carries the cancellation
-		consumer := s.takeCredit()
-		switch {
-		case s.state == subscribing:
-			after = append(after, s.startRequest())
+		resume, later := s.resume(sent[id])
+		if after = append(after, later...); resume == nil {
 			continue
-		case s.state == getting: // repeat the unanswered Get after the Resume, which requeues any message that the first Get left unacknowledged
-			after = append(after, s.startRequest())
-		case s.state == cancelling:
-			after = append(after, leader.Cancel{Sub: id, Closing: s.closing})
 		}
-		requests = append(requests, leader.Resume{
-			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: s.heldSpans(uncommitted),
-			Get: s.sink == nil, Active: s.active && s.state == consuming})
+		requests = append(requests, resume)
 		a.queue(s, true) // schedule a flush, in case s has a Release request to send
 	}
 	a.pacer.sending()
@@ -250,6 +227,40 @@ func (a *attachment) resumption() []leader.Request {
 		requests = append(requests, settle)
 	}
 	return append(append(requests, leader.Resumed{}), after...)
+}
+
+// resume prepares s for a leader that does not know it, and numbers its unsent outcomes. It takes the uncommitted settlements of s. It
+// returns the Resume request, unless s is still subscribing, and the requests that must follow Resumed. The caller holds a.mu.
+func (s *subscription) resume(sent []leader.Settle) (resume leader.Request, after []leader.Request) {
+	s.outcomes[leader.Unseen], s.arrived = nil, false
+	s.resumed = s.resumed || s.unacked.Len() > 0
+	s.drainSent = false   // the next flush resends the drain request
+	s.releaseSent = false // the Resume request creates the subscription again
+	if s.direct != nil {
+		s.direct.drain = nil
+	}
+	firstNew := len(s.a.unsettled)
+	s.numberModified(nil)
+	for kind, spans := range s.outcomes {
+		if len(spans) > 0 {
+			s.newSettle(leader.Outcome(kind), 0)
+		}
+	}
+	uncommitted := append(sent, s.a.unsettled[firstNew:]...)
+	s.cancel = false // the Resume request carries the cancellation
+	consumer := s.takeCredit()
+	switch s.state {
+	case subscribing:
+		return nil, []leader.Request{s.startRequest()}
+	case getting: // repeat the unanswered Get after the Resume, which requeues any message that the first Get left unacknowledged
+		after = append(after, s.startRequest())
+	case cancelling:
+		after = append(after, leader.Cancel{Sub: s.id, Closing: s.closing})
+	}
+	return leader.Resume{
+		Sub: s.id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: s.heldSpans(uncommitted),
+		Get: s.sink == nil, Active: s.active && s.state == consuming,
+	}, after
 }
 
 // heldSpans lists the messages that s holds and the messages with an uncommitted settlement. The leader must not deliver them to another
@@ -332,7 +343,7 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 	case leader.Deliveries:
 		a.arrived(ev.Sub, event)
 		if s := a.subs[ev.Sub]; s != nil {
-			sink, list = s.delivered(ev.List, link.lease)
+			sink, list = s.delivered(ev.List, link.lease.Load())
 		}
 	case leader.Subscribed:
 		if s := a.subs[ev.Sub]; s != nil && s.state == subscribing {
@@ -341,10 +352,12 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 	case leader.Got:
 		a.arrived(ev.Sub, event)
 		if s := a.subs[ev.Sub]; s != nil && s.state == getting {
-			s.gotten(ev, link.lease)
+			s.gotten(ev, link.lease.Load())
 		}
 	case leader.Cancelled:
-		if s := a.subs[ev.Sub]; s != nil {
+		if s := a.subs[ev.Sub]; s != nil && errors.Is(ev.Err, leader.ErrRelocated) {
+			a.e.moves.depart(s)
+		} else if s != nil {
 			sink, gone = s.cancelled(link.resumes.explain(ev))
 		}
 		a.cancelConfirmed(ev.Sub)

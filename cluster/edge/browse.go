@@ -151,14 +151,15 @@ var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted and may have
 // response is lost, the call retries and counts only what the retry did. If the retry finds no messages, the call returns an error, because
 // the first attempt may have canceled them or made them due.
 func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (count uint64, err error) {
-	t, ok := e.target(id)
-	if !ok {
-		return 0, leader.ErrNoQueue
-	}
 	call := &pb.ChangeScheduledCall{MessageId: []byte(c.MessageID), First: c.Numbers.First, Last: c.Numbers.Last, Cancel: c.Cancel, Due: c.Due}
-	request := &pb.CallRequest{Group: t.Group, Queue: uint64(id), Call: &pb.CallRequest_ChangeScheduled{ChangeScheduled: call}}
+	request := &pb.CallRequest{Queue: uint64(id), Call: &pb.CallRequest_ChangeScheduled{ChangeScheduled: call}}
 	interrupted := false
 	for tries := 0; call.First <= call.Last; {
+		t, ok := e.target(id)
+		if !ok {
+			return count, leader.ErrNoQueue
+		}
+		request.Group = t.Group
 		reply, sent, err := e.tryChange(ctx, t, request)
 		switch {
 		case err == nil:
@@ -167,7 +168,7 @@ func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.Schedu
 		case errors.Is(err, errHomeGone), errors.Is(err, leader.ErrNoQueue):
 			return count, leader.ErrNoQueue
 		}
-		interrupted = interrupted || (sent && !errors.Is(err, leader.ErrNotLeading))
+		interrupted = interrupted || (sent && !hadNoEffect(err))
 		tries++
 		if !pause(ctx, tries) {
 			return count, fmt.Errorf("queue %d: %w: %w", id, leader.ErrUnavailable, err)

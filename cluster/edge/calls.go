@@ -93,48 +93,51 @@ func (e *Edge) ForgetQueue(ctx context.Context, id queue.ID, t Target) error {
 // call sends a request to a queue's leader, and retries until ctx is canceled. If a response is lost, the request may run more than once,
 // even if it changes the queue, as purge and seal do.
 func (e *Edge) call(ctx context.Context, id queue.ID, r *pb.CallRequest) (*pb.CallReply, error) {
-	t, ok := e.target(id)
-	if !ok {
-		return nil, leader.ErrNoQueue
-	}
-	return e.callTarget(ctx, t, id, r)
-}
-
-func (e *Edge) callTarget(ctx context.Context, t Target, id queue.ID, r *pb.CallRequest) (*pb.CallReply, error) {
-	reply, _, err := e.retryCall(ctx, t, id, r)
+	reply, _, err := e.callCounting(ctx, id, r)
 	return reply, err
 }
 
-func (e *Edge) retryCall(ctx context.Context, t Target, id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
-	r.Group, r.Queue = t.Group, uint64(id)
+func (e *Edge) callTarget(ctx context.Context, t Target, id queue.ID, r *pb.CallRequest) (*pb.CallReply, error) {
+	reply, _, err := e.retryCall(ctx, func(queue.ID) (Target, bool) { return t, true }, id, r)
+	return reply, err
+}
+
+// retryCall looks up the target for each attempt, because the queue may move.
+func (e *Edge) retryCall(ctx context.Context, locate func(queue.ID) (Target, bool), id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
 	for tries := 0; ; tries++ {
+		t, ok := locate(id)
+		if !ok {
+			return nil, interrupted, leader.ErrNoQueue
+		}
+		r.Group, r.Queue = t.Group, uint64(id)
 		reply, err := e.try(ctx, t, r)
 		switch {
 		case err == nil && reply.Outcome.GetCode() == 0:
 			return reply, interrupted, nil
 		case err == nil:
 			err = fromOutcome(reply.Outcome)
-			if !errors.Is(err, leader.ErrUnavailable) && !errors.Is(err, leader.ErrNotLeading) {
+			if !errors.Is(err, leader.ErrUnavailable) && !hadNoEffect(err) {
 				return nil, interrupted, err
 			}
 		case errors.Is(err, errHomeGone):
 			return nil, interrupted, leader.ErrNoQueue
 		}
-		interrupted = interrupted || (!errors.Is(err, errNotSent) && !errors.Is(err, leader.ErrNotLeading))
+		interrupted = interrupted || !hadNoEffect(err)
 		if !pause(ctx, tries) {
 			return nil, interrupted, fmt.Errorf("queue %d: %w: %w", id, leader.ErrUnavailable, err)
 		}
 	}
 }
 
+// hadNoEffect reports whether a request has failed before it reached its queue.
+func hadNoEffect(err error) bool {
+	return errors.Is(err, errNotSent) || errors.Is(err, leader.ErrNotLeading) || errors.Is(err, leader.ErrRelocated)
+}
+
 // callCounting is like Edge.call, but for a request that removes messages and returns their count. It sets "interrupted" if an earlier
 // attempt may also have removed messages. The count does not include those messages.
 func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
-	t, ok := e.target(id)
-	if !ok {
-		return nil, false, leader.ErrNoQueue
-	}
-	return e.retryCall(ctx, t, id, r)
+	return e.retryCall(ctx, e.target, id, r)
 }
 
 // tryTimeout limits one attempt to call a leader. A leader can fail without closing the connection, which would leave the call hanging.
@@ -212,7 +215,7 @@ func (e *Edge) callEngine(ctx context.Context, engine *leader.Engine, r *pb.Call
 	default:
 		err = fmt.Errorf("unknown request type %T: %w", call, leader.ErrUnavailable)
 	}
-	reply.Outcome = toOutcome(err)
+	reply.Outcome = toOutcome(engine.Explain(id, err))
 	return reply, nil
 }
 

@@ -149,6 +149,7 @@ var outcomes = []error{
 	9:  leader.ErrDeleting,
 	10: leader.ErrFilterWithGroups,
 	11: leader.ErrFrozen,
+	12: leader.ErrRelocated,
 }
 
 func toOutcome(err error) *pb.Outcome {

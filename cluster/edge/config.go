@@ -31,6 +31,8 @@ type Target struct {
 	// node without free memory rejects the message instead of making it wait.
 	Moves bool
 	Hops  uint8
+
+	parked queue.ID // set for the session that holds the publishes of a moving queue; see detour
 }
 
 // Local gives access to the groups on this node.
@@ -55,6 +57,8 @@ type Config struct {
 	Memory  *budget.Budget // nil: memory is unlimited
 	// Locate returns the target that serves a queue, or false if the queue is unknown.
 	Locate func(queue.ID) (Target, bool)
+	// Moving reports whether a queue has an active move to another group. It may be nil.
+	Moving func(queue.ID) bool
 	// VHostOf returns a queue's virtual host, which selects the queue's share of Memory. If VHostOf is nil, all queues use one share.
 	VHostOf func(queue.ID) string
 	// Replicas lists the ServerIDs of a group's replicas.
@@ -107,17 +111,21 @@ type Edge struct {
 	silentNodes sync.Map
 	// recent is the session of the latest publish to a queue group, which saves hashing a Target per message. Such sessions never end.
 	recent atomic.Pointer[session]
+	subs   atomic.Uint64 // last assigned subscription number
+	// reroutes counts the starts and ends of detours. It changes under mu.
+	reroutes atomic.Uint64
+	moves    *moves
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
 	forgets     uint64 // counts evictions from targets, so that a concurrent lookup does not cache a deleted queue again
+	detours     map[queue.ID]*detour
 	sessions    map[Target]*session
 	attachments map[Target]*attachment
 	ctx         context.Context // Run's context; nil before Run
 	running     sync.WaitGroup
 
 	ended     bool
-	subs      uint64 // last assigned subscription number
 	over      uint64 // number of sessions that ended because the node hosting their transient queues was gone
 	deletions pendingDeletions
 }
@@ -130,11 +138,12 @@ func New(cfg Config) *Edge {
 		cfg:         cfg,
 		logger:      cfg.Logger,
 		targets:     make(map[queue.ID]Target),
+		detours:     make(map[queue.ID]*detour),
 		sessions:    make(map[Target]*session),
 		attachments: make(map[Target]*attachment),
 		ctx:         nil,
 	}
-	e.streams = e.newStreams()
+	e.streams, e.moves = e.newStreams(), newMoves(e)
 	return e
 }
 
@@ -142,9 +151,12 @@ func New(cfg Config) *Edge {
 func (e *Edge) Run(ctx context.Context) error {
 	e.mu.Lock()
 	e.ctx = ctx
-	for _, s := range e.sessions {
-		s.stop = e.start(s.run)
+	for t, s := range e.sessions {
+		if t.parked == 0 {
+			s.stop = e.start(s.run)
+		}
 	}
+	e.running.Go(func() { e.moves.run(ctx) })
 	for _, a := range e.attachments {
 		a.stop = e.start(a.run)
 	}
@@ -213,8 +225,8 @@ func (e *Edge) ForgetAll() {
 	e.forgets++
 }
 
-// target returns the location of a queue. A queue's Target never changes, so it is cached until Forget. If Forget ran during the lookup,
-// the result is not cached, because it may be for the deleted queue and would then never be evicted.
+// target returns the location of a queue. It is cached until Forget or Relocated. If either ran during the lookup, the result is not cached,
+// because it may be outdated and would then never be evicted.
 func (e *Edge) target(id queue.ID) (Target, bool) {
 	e.mu.RLock()
 	t, ok := e.targets[id]
@@ -245,25 +257,33 @@ func (e *Edge) session(t Target) (*session, error) {
 	s := e.sessions[t]
 	e.mu.RUnlock()
 	if s != nil {
-		if t.Group != 0 {
+		if t.Group != 0 && t.parked == 0 {
 			e.recent.Store(s)
 		}
 		return s, nil
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if s = e.sessions[t]; s != nil {
-		return s, nil
-	}
-	if e.ended {
+	switch {
+	case e.sessions[t] != nil:
+	case t.parked != 0:
+		return nil, errRerouted
+	case e.ended:
 		return nil, errEnded
 	}
-	s = newSession(e, t)
-	e.sessions[t] = s
-	if e.ctx != nil {
-		s.stop = e.start(s.run)
+	return e.sessionLocked(t), nil
+}
+
+// sessionLocked is like session for a running edge. The caller holds mu.
+func (e *Edge) sessionLocked(t Target) *session {
+	s := e.sessions[t]
+	if s == nil {
+		s = newSession(e, t)
+		if e.sessions[t] = s; e.ctx != nil {
+			s.stop = e.start(s.run)
+		}
 	}
-	return s, nil
+	return s
 }
 
 // attachment returns this node's consumer state for t, creating it if necessary.

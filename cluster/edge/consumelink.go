@@ -55,10 +55,11 @@ func (a *attachment) connectLocal(node string) (*consumeLink, error) {
 	if !ok {
 		return nil, leader.ErrNotLeading
 	}
-	link := &consumeLink{node: node, term: term, broken: make(chan struct{}), lease: newLease()}
+	link := &consumeLink{node: node, term: term, broken: make(chan struct{})}
+	link.lease.Store(newLease())
 	link.window = newDeliveryWindow(a.e.cfg.Memory)
 	var detached atomic.Bool
-	link.lease.Leading = func() bool { return engine.Leased() && !detached.Load() }
+	link.lease.Load().Leading = func() bool { return engine.Leased() && !detached.Load() }
 	at, err := engine.Attach(a.e.cfg.Self, outletFunc(func(ev leader.Event) { a.event(link, ev) }))
 	if err != nil {
 		return nil, err
@@ -100,7 +101,8 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 		cancel()
 		return nil, fmt.Errorf("consume stream to %s: %w", node, err)
 	}
-	link := &consumeLink{node: node, term: first.Term, broken: make(chan struct{}), close: cancel, lease: lease}
+	link := &consumeLink{node: node, term: first.Term, broken: make(chan struct{}), close: cancel}
+	link.lease.Store(lease)
 	if first.AcceptsWindow {
 		link.window = newDeliveryWindow(a.e.cfg.Memory)
 	}
@@ -144,9 +146,9 @@ func newLease() *leader.Lease {
 // renewLease renews a local link's delivery lease directly. For a remote link, it returns the Ping to send.
 func (a *attachment) renewLease(link *consumeLink) []leader.Request {
 	now := time.Now()
-	if leading := link.lease.Leading; leading != nil {
+	if leading := link.lease.Load().Leading; leading != nil {
 		if leading() {
-			link.lease.Extend(now)
+			link.lease.Load().Extend(now)
 			a.mu.Lock()
 			a.renewed = now
 			a.mu.Unlock()
@@ -165,7 +167,7 @@ func (a *attachment) renewLease(link *consumeLink) []leader.Request {
 // pingIfExpired puts a Ping before requests if a remote link's lease has expired and no ping is unanswered. Otherwise the
 // deliveries that the requests cause would be flagged as redelivered until the next periodic ping.
 func (a *attachment) pingIfExpired(link *consumeLink, requests []leader.Request) []leader.Request {
-	if len(requests) == 0 || link.lease.Leading != nil || !link.lease.Expired(time.Now()) {
+	if len(requests) == 0 || link.lease.Load().Leading != nil || !link.lease.Load().Expired(time.Now()) {
 		return requests
 	}
 	a.mu.Lock()
@@ -183,7 +185,7 @@ func (l *consumeLink) pong(p leader.Pong) {
 		return
 	}
 	if p.Leased {
-		l.lease.Extend(l.pings[0])
+		l.lease.Load().Extend(l.pings[0])
 	}
 	l.pings = slices.Delete(l.pings, 0, 1)
 }

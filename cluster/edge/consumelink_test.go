@@ -121,11 +121,11 @@ func TestLatePongDoesNotRenewTheLease(t *testing.T) {
 		time.Sleep(14 * time.Second)
 		a.renewLease(link)
 		link.pong(leader.Pong{Leased: true})
-		if !link.lease.Expired(time.Now()) {
+		if !link.lease.Load().Expired(time.Now()) {
 			t.Error("the response to a ping of 14 s ago renewed the lease")
 		}
 		link.pong(leader.Pong{Leased: true})
-		if link.lease.Expired(time.Now()) {
+		if link.lease.Load().Expired(time.Now()) {
 			t.Error("the response to the latest ping did not renew the lease")
 		}
 	})

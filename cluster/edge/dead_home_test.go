@@ -35,7 +35,7 @@ func homeRig(t *testing.T) (e *Edge, log *transient.Log, home Target, gone *atom
 func publishTo(t *testing.T, s *session, to confirm.Listener, tag uint64) {
 	t.Helper()
 	m := queue.Message{Body: []byte("m"), TTL: queue.NoTTL}
-	must(t, s.add(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: to, Tag: tag}))
+	must(t, s.add(t.Context(), []queue.ID{1}, 0, &m, confirm.Receipt{Confirms: to, Tag: tag}))
 }
 
 // The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns out to be alive, the

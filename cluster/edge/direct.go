@@ -157,7 +157,7 @@ func (h *Subscription) positioned(ctx context.Context, start leader.Start, seekL
 		h.Release(leader.Interrupt)
 		return nil, err
 	}
-	h.s.a.mu.Lock()
+	h.s.lock()
 	defer h.s.a.mu.Unlock()
 	h.s.advance(cursor.Position(), 0)
 	return h, nil

@@ -9,10 +9,14 @@
 // resumes the subscriptions on each new leader. It also renews a delivery lease (leader.Lease). If that lease has expired, deliveries go to
 // the client with the redelivered flag set.
 //
+// When a queue moves to another group, its publishes take a detour (detour.go), and its subscriptions change their attachment
+// (relocation.go).
+//
 // The package also contains the server side. The server handles other edges' requests for the groups led by this node.
 //
 // # Locks
 //
-// Edge.mu is taken before Flows.mu. attachment.events is taken before attachment.mu and core.namedSubscription.mu. attachment.mu is taken
+// Edge.mu is taken before Flows.mu, moves.mu and session.mu, and only its holder may lock two sessions.
+// attachment.events is taken before attachment.mu and core.namedSubscription.mu. attachment.mu is taken
 // before streamread.Streams.mu or streamread.watch.mu.
 package edge

@@ -20,7 +20,7 @@ type drainRequest struct {
 // if Drained.Unused is 0, and otherwise revoke the remaining credit itself.
 func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	s := h.s
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	if s.state == consuming {
 		s.drains = append(s.drains, drainRequest{keepCredit, done})
@@ -31,7 +31,7 @@ func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 // WatchActive registers a callback for changes in this consumer's single-active-consumer status. Like Deliveries.Deliver, the callback is
 // never called concurrently and must not block.
 func (h *Subscription) WatchActive(changed func(active bool)) {
-	h.s.a.mu.Lock()
+	h.s.lock()
 	defer h.s.a.mu.Unlock()
 	h.s.activeChanged = changed
 }

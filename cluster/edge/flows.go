@@ -39,6 +39,10 @@ type flowRequest struct {
 	deadline time.Time
 }
 
+func (r *flowRequest) isClaim() bool {
+	return r.change.Action == queue.FlowClaim || r.change.Action == queue.FlowUnclaim
+}
+
 // NewFlows returns a Flows for e. The result is usable only while e is running.
 func NewFlows(e *Edge) *Flows { return &Flows{edge: e, queued: make(map[Target][]flowRequest)} }
 
@@ -51,7 +55,7 @@ func (f *Flows) Submit(group uint64, c queue.FlowChange, done func(queue.FlowRes
 
 func (f *Flows) enqueue(group uint64, r flowRequest) error {
 	e, t, known := f.edge, Target{Group: group}, true
-	if group == 0 {
+	if group == 0 || r.isClaim() { // a claim follows its queue, which may have moved
 		t, known = e.target(r.change.Queue)
 	}
 	if !known {
@@ -77,12 +81,22 @@ func (f *Flows) sendQueued(ctx context.Context, t Target) {
 	for batch := f.take(t); len(batch) > 0; batch = f.take(t) {
 		results, err := f.send(ctx, t, batch)
 		for i, r := range batch {
-			if err != nil {
+			switch {
+			case err != nil:
 				r.done(queue.FlowResult{}, err)
-			} else {
+			case r.isClaim() && results[i].Status == queue.FlowLost && time.Now().Before(r.deadline):
+				time.AfterFunc(relocationRetry, func() { f.resubmit(r, results[i]) })
+			default:
 				r.done(results[i], nil)
 			}
 		}
+	}
+}
+
+// resubmit repeats a claim that has not found its queue in a group, unless the queue was deleted.
+func (f *Flows) resubmit(r flowRequest, lost queue.FlowResult) {
+	if f.enqueue(0, r) != nil {
+		r.done(lost, nil)
 	}
 }
 

@@ -66,6 +66,9 @@ func (e *Edge) connectRemote(ctx context.Context, node string, group uint64, han
 			for _, id := range r.Sealed {
 				a.Sealed = append(a.Sealed, queue.ID(id))
 			}
+			for _, id := range r.Away {
+				a.Away = append(a.Away, queue.ID(id))
+			}
 			handle(link, a, r.Seq, nil)
 		}
 	})

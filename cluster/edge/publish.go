@@ -30,20 +30,25 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	// A moved or dead-lettered message must be confirmed only if it was stored, because a confirm makes the source queue drop its copy.
 	// After a nack, the source queue routes the message again.
 	r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
+	return e.publishRouted(ctx, to, m, r)
+}
+
+func (e *Edge) publishRouted(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+	routes := e.reroutes.Load()
 	if len(to) == 1 {
-		t, ok := e.target(to[0])
+		t, ok := e.route(to[0])
 		if !ok {
 			e.deletions.completeUnstored(r)
 			return nil
 		}
-		return e.publish(ctx, t, to, m, r)
+		return e.publish(ctx, t, to, routes, m, r)
 	}
-	return e.publishToSeveral(ctx, to, m, r)
+	return e.publishToSeveral(ctx, to, routes, m, r)
 }
 
 // publishToSeveral groups the queues by target and publishes m once per target. For a typical fanout, the temporary slices stay on the
 // stack. A linear search is enough, because there are only a few targets per node.
-func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, routes uint64, m *queue.Message, r confirm.Receipt) error {
 	var moved *movedMessage
 	if r.MustStore && r.Confirms != nil && len(to) > 0 {
 		moved = &movedMessage{receipt: r, deletions: &e.deletions, queues: uint64(len(to))}
@@ -54,7 +59,7 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 	targetOf := make([]int, 0, 64) // for each queue, an index into targets, or -1 if the queue was deleted
 	for _, id := range to {
 		i := -1
-		if t, ok := e.target(id); ok {
+		if t, ok := e.route(id); ok {
 			if i = slices.Index(targets, t); i < 0 {
 				i, targets = len(targets), append(targets, t)
 			}
@@ -66,6 +71,9 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 	if len(targets) == 0 {
 		r.Notify(nil)
 		return nil
+	}
+	if part, rerouted := r.Confirms.(*movedPart); rerouted {
+		moved, r.Confirms = part.message, part.Listener
 	}
 	r = r.Split(len(targets))
 	var err error
@@ -81,14 +89,14 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 		if moved != nil {
 			part.Confirms = &movedPart{r.Confirms, moved, append([]queue.ID(nil), queues...)}
 		}
-		if perr := e.publish(ctx, t, queues, m, part); perr != nil {
+		if perr := e.publish(ctx, t, queues, routes, m, part); perr != nil {
 			err = errors.Join(err, perr)
 		}
 	}
 	return err
 }
 
-func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, routes uint64, m *queue.Message, r confirm.Receipt) error {
 	if t.Group == 0 && m.IsSubBatch() {
 		return errTransientSubBatch
 	}
@@ -96,10 +104,13 @@ func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Me
 		m = e.onward(&t, m)
 	}
 	s, err := e.session(t)
-	if err != nil {
-		return err
+	if err == nil {
+		err = s.add(ctx, to, routes, m, r)
 	}
-	return s.add(ctx, to, m, r)
+	if errors.Is(err, errRerouted) {
+		return e.publishRouted(ctx, slices.Clone(to), m, r) // the clone keeps the caller's list on the stack
+	}
+	return err
 }
 
 // onward prepares a copy of a dead letter for a transient destination queue. If the source queue is transient too, forwarding frees memory.

@@ -71,7 +71,7 @@ func (e *Edge) NewReservation(to []queue.ID, m *queue.Message) confirm.Reservati
 		return nil
 	}
 	for _, id := range to {
-		if t, ok := e.target(id); ok {
+		if t, ok := e.route(id); ok {
 			return &earlyReservation{e: e, target: t, size: size}
 		}
 	}

@@ -50,7 +50,7 @@ func (s *subscription) releaseRecords() { s.records.allowance.Update(0, s) }
 
 // settleRead counts deliveries to a stream consumer or browser as settled.
 func (s *subscription) settleRead(ranges ...queue.Range) {
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	for _, r := range ranges {
 		// A client may settle a delivery again after its transaction has failed, so the count must not go below 0.
@@ -75,7 +75,7 @@ func (s *subscription) OpenRecordAccount() (*budget.Account, int64) {
 
 // RecordsGranted implements budget.AllowanceOwner.
 func (s *subscription) RecordsGranted(apply func()) {
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	apply()
 	s.limitRecords()

@@ -84,6 +84,9 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 			for _, id := range a.Sealed {
 				reply.Sealed = append(reply.Sealed, uint64(id))
 			}
+			for _, id := range a.Away {
+				reply.Away = append(reply.Away, uint64(id))
+			}
 			replies.put(reply)
 		})
 	}
@@ -176,6 +179,9 @@ func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.Annou
 	if !ok {
 		return nil, status.Error(codes.Unauthenticated, "the calling node is not authenticated")
 	}
+	if r.Queue != 0 {
+		return &pb.AnnounceReply{Attached: s.edge.moves.resuming(r.Group, queue.ID(r.Queue), r.Move)}, nil
+	}
 	attached := s.edge.Announced(r.Group, r.Term, caller.Node)
 	if cannotSend := s.edge.cfg.CannotSend; attached && cannotSend != nil && cannotSend(caller.Node) {
 		// A promise to resume would hold up all deliveries for longer than silence does. The leader repeats its request.
@@ -211,11 +217,23 @@ func (e *Edge) Announce(ctx context.Context, group, term uint64, edge leader.Edg
 	if edge == e.cfg.Self {
 		return e.Announced(group, term, edge.Node), nil
 	}
+	return e.announce(ctx, edge, &pb.AnnounceRequest{Group: group, Term: term})
+}
+
+// Resuming implements leader.Config.Resuming for a group that this node leads.
+func (e *Edge) Resuming(ctx context.Context, group uint64, edge leader.EdgeID, id queue.ID, move uint64) (bool, error) {
+	if edge == e.cfg.Self {
+		return e.moves.resuming(group, id, move), nil
+	}
+	return e.announce(ctx, edge, &pb.AnnounceRequest{Group: group, Queue: uint64(id), Move: move})
+}
+
+func (e *Edge) announce(ctx context.Context, edge leader.EdgeID, request *pb.AnnounceRequest) (attached bool, err error) {
 	conn, err := e.cfg.Conns.Conn(edge.Node)
 	if err != nil {
 		return false, err
 	}
-	r, err := pb.NewEdgeClient(conn).Announce(ctx, &pb.AnnounceRequest{Group: group, Term: term})
+	r, err := pb.NewEdgeClient(conn).Announce(ctx, request)
 	return r.GetAttached(), err
 }
 

@@ -61,7 +61,9 @@ type session struct {
 	frame          frameWait
 	link           *publishLink
 	disconnectedAt time.Time // time of the first link failure since the last response, or zero
-	silent         bool      // whether the publish timeout warning has been logged since the leader was lost
+	voided         bool      // the group has voided the batches in flight, because it does not serve the queues in away
+	away           []queue.ID
+	silent         bool // whether the publish timeout warning has been logged since the leader was lost
 }
 
 func newSession(e *Edge, t Target) *session {
@@ -97,8 +99,8 @@ func messageBytes(m *queue.Message) int {
 	return m.PayloadSize() + len(m.RoutingKey) + len(m.Exchange) + 60 + 4*m.Ordinals()
 }
 
-// add appends m to the batch that is being built.
-func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+// add appends m to the batch that is being built. It returns errRerouted if a queue has left s since Edge.reroutes had the value routes.
+func (s *session) add(ctx context.Context, to []queue.ID, routes uint64, m *queue.Message, r confirm.Receipt) error {
 	size := messageBytes(m)
 	if r.Admitted {
 		s.unconfirmed.overdraw(size)
@@ -120,7 +122,11 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 		}
 	}
 	r.Memory = nil // the receipt outlives this call
-	s.mu.Lock()
+	if !s.lockRouted(to, routes) {
+		s.e.publishing.release(memory)
+		s.unconfirmed.release(size)
+		return errRerouted
+	}
 	if s.over {
 		s.mu.Unlock()
 		s.e.publishing.release(memory)
@@ -238,6 +244,9 @@ func (s *session) run(ctx context.Context) {
 			tries = -1
 		}
 		link.close()
+		if s.resendVoided() {
+			tries = -1
+		}
 		if tries >= 0 && !pause(ctx, tries) {
 			return
 		}
@@ -334,6 +343,14 @@ func (s *session) handleResponse(link *publishLink, a queue.Result, seq uint64, 
 	case a.Status == queue.Gap:
 		s.restartAfterRecovery(link, seq)
 		link.fail() // an earlier batch was lost, so resend all unconfirmed batches
+		return
+	case a.Status == queue.Relocated:
+		s.mu.Lock()
+		if s.link == link && len(s.flights) > 0 && s.flights[0].seq == seq {
+			s.voided, s.away, s.link = true, a.Away, nil
+		}
+		s.mu.Unlock()
+		link.fail()
 		return
 	case a.Status == queue.Stale:
 		s.e.logger.Error("publish session rejected because a newer process of this node is running", "group", s.target.Group)

@@ -13,7 +13,7 @@ import (
 func (h *Subscription) Settled(ctx context.Context) error {
 	s := h.s
 	for {
-		s.a.mu.Lock()
+		s.lock()
 		if s.settled() {
 			s.a.mu.Unlock()
 			return nil
@@ -75,14 +75,14 @@ func (h *Subscription) Modify(outcome leader.Outcome, seq uint64, m leader.Modif
 		s.settleRead(queue.Range{First: seq, Last: seq})
 		return
 	}
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	returned, ok := s.unacked.Lookup(seq)
 	if !ok {
 		return
 	}
 	s.unacked.Delete(seq)
-	if n := len(s.modified); n > 0 && s.modified[n-1].Answer == outcome && s.modified[n-1].Modification.Equal(m) {
+	if n := len(s.modified); n > 0 && s.modified[n-1].Answer == outcome && s.modified[n-1].Modification != nil && s.modified[n-1].Modification.Equal(m) {
 		s.modified[n-1].Spans = appendSpan(s.modified[n-1].Spans, seq, returned)
 	} else {
 		s.modified = append(s.modified, leader.Settle{Sub: s.id, Queue: s.queue, Answer: outcome, Spans: appendSpan(nil, seq, returned), Modification: &m})

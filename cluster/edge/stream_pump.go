@@ -106,7 +106,7 @@ func (e *Edge) subscribeStream(
 		h.Release(leader.Interrupt)
 		return nil, err
 	}
-	h.s.a.mu.Lock()
+	h.s.lock()
 	defer h.s.a.mu.Unlock()
 	d.stopPump = stop
 	if h.s.state != consuming { // the stream was deleted meanwhile
@@ -164,7 +164,7 @@ func (p *streamPump) position() uint64 {
 // status records the consumer's position. It returns the consumer's credit, and whether a drain waits only for the pump.
 func (p *streamPump) status() (c credit, draining bool) {
 	s := p.s
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	if s.state == consuming && s.next != p.position() {
 		s.advance(p.position(), 0)
@@ -337,7 +337,7 @@ func (p *streamPump) unreserve() {
 	if !p.reserved {
 		return
 	}
-	p.s.a.mu.Lock()
+	p.s.lock()
 	defer p.s.a.mu.Unlock()
 	p.s.memory.Unreserve()
 	p.reserved = false

@@ -74,7 +74,7 @@ func (r *streamReader) Read(ctx context.Context, into *queue.StreamBuffer, maxBy
 }
 
 func (r *streamReader) Delivered(messages int) {
-	r.s.a.mu.Lock()
+	r.s.lock()
 	defer r.s.a.mu.Unlock()
 	if r.s.state == consuming {
 		r.s.advance(r.Position(), messages)
@@ -85,7 +85,7 @@ func (r *streamReader) Close() { (&Subscription{r.s}).Release(leader.Interrupt) 
 
 // NextSeq returns the sequence number of a stream consumer's next message, or 0 if the number is unknown.
 func (h *Subscription) NextSeq() uint64 {
-	h.s.a.mu.Lock()
+	h.s.lock()
 	defer h.s.a.mu.Unlock()
 	return h.s.next
 }

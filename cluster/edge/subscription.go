@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -20,8 +21,11 @@ type Deliveries interface {
 
 // subscription is the edge's state for one consumer or one basic.get.
 type subscription struct {
-	a        *attachment
-	id       uint64
+	// A move of the queue changes a and id, so read them only after lock. A stream never moves.
+	a    *attachment
+	id   uint64
+	home atomic.Pointer[attachment] // equals a
+
 	queue    queue.ID
 	consumer leader.Consumer // the initial settings
 	sink     consume.Sink
@@ -41,7 +45,7 @@ type subscription struct {
 	cancel    bool                                // not sent yet
 	last      uint64                              // number of the subscription's last settlement
 
-	modified      []leader.Settle // unsent outcomes from Modify; they have no settlement numbers yet
+	modified      []leader.Settle // unsent outcomes from Modify, or from before a move; they have no settlement numbers yet
 	drains        []drainRequest  // awaiting a response
 	drainSent     bool            // whether drains[0] was sent over the current link
 	releaseSent   bool            // whether Release was sent over the current link
@@ -57,6 +61,10 @@ type subscription struct {
 	resumed bool
 	// heldUntilDeleted is set if s still held its unacknowledged messages when the queue was deleted, so no other consumer got them.
 	heldUntilDeleted bool
+
+	departure departure
+	arrived   bool   // the subscription has come from another group, and is not resumed yet
+	checked   uint64 // the latest move for which moves.resuming has sent an empty settlement
 
 	outcome chan error      // result of Subscribe
 	ended   chan struct{}   // closed when Cancel is done
@@ -138,10 +146,7 @@ func (e *Edge) begin(s *subscription, state subState) (err error) {
 	if s.a, err = e.attachment(t); err != nil {
 		return errors.Join(leader.ErrUnavailable, err)
 	}
-	e.mu.Lock()
-	e.subs++
-	s.id = e.subs
-	e.mu.Unlock()
+	s.id = e.subs.Add(1)
 	if state == subscribing {
 		s.consumer.Since = time.Now()
 	}
@@ -168,7 +173,7 @@ func (h *Subscription) Settle(kind leader.Outcome, ranges []queue.Range) {
 		s.settleRead(ranges...)
 		return
 	}
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	s.recordOutcomes(kind, ranges)
 }
@@ -176,7 +181,7 @@ func (h *Subscription) Settle(kind leader.Outcome, ranges []queue.Range) {
 // Credit adjusts how many messages and bytes the leader may send. Negative values reduce the credit.
 func (h *Subscription) Credit(messages int, bytes int64) {
 	s := h.s
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	if s.state != consuming && s.state != subscribing {
 		return
@@ -206,7 +211,7 @@ func (s *subscription) passCredit(messages int, bytes int64, urgent bool) {
 // Cancel stops deliveries. Delivered messages stay unacknowledged. Even if Cancel fails, Deliver is not called after Cancel returns.
 func (h *Subscription) Cancel(ctx context.Context) error {
 	s := h.s
-	s.a.mu.Lock()
+	s.lock()
 	if s.state != consuming {
 		s.a.mu.Unlock()
 		return nil
@@ -221,9 +226,8 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 	}
-	s.a.events.Lock() // waits for any Deliver call in progress
+	s.lockEvents()
 	defer s.a.events.Unlock()
-	s.a.mu.Lock()
 	defer s.a.mu.Unlock()
 	if s.state == cancelling {
 		s.state = holding
@@ -234,7 +238,7 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 // MarkClosing announces that Release will follow the next Cancel. See leader.Cancel.Closing.
 func (h *Subscription) MarkClosing() {
 	s := h.s
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	s.closing = true
 }
@@ -242,7 +246,7 @@ func (h *Subscription) MarkClosing() {
 // Active reports whether this consumer receives messages. It returns false for a standby on a single-active-consumer queue.
 func (h *Subscription) Active() bool {
 	s := h.s
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	return s.active && s.state == consuming
 }
@@ -251,7 +255,7 @@ func (h *Subscription) Active() bool {
 // as failed deliveries.
 func (h *Subscription) Release(held leader.Outcome) {
 	s := h.s
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	s.release(held)
 }
@@ -259,9 +263,9 @@ func (h *Subscription) Release(held leader.Outcome) {
 // Released waits until the leader has confirmed Release and stopped delivering to the subscription. It returns early if the link breaks.
 // That is safe, because a disconnected edge gets no deliveries and reports the release as soon as it reconnects.
 func (h *Subscription) Released(ctx context.Context) error {
-	a := h.s.a
 	for {
-		a.mu.Lock()
+		h.s.lock()
+		a := h.s.a
 		if _, waits := a.pendingCancels[h.s.id]; !waits {
 			a.mu.Unlock()
 			return nil
@@ -334,14 +338,12 @@ func (s *subscription) clearPendingCredit() { s.credit = leader.Credit{} }
 
 // flush appends the unsent requests of s to requests. The caller holds a.mu.
 func (s *subscription) flush(requests []leader.Request, maxDelay time.Duration) []leader.Request {
-	s.queued = false
-	switch s.state {
-	case released:
+	if s.queued = false; s.state == released {
 		return requests
-	case subscribing, getting:
-		if !s.requested {
-			requests = append(requests, s.startRequest())
-		}
+	}
+	requests = s.flushArrived(requests)
+	if (s.state == subscribing || s.state == getting) && !s.requested {
+		requests = append(requests, s.startRequest())
 	}
 	requests = s.numberModified(requests)
 	for kind, spans := range s.outcomes {

@@ -34,7 +34,7 @@ func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 }
 
 func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDelivery, error) {
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	first := len(held)
 	for _, r := range t.Ranges {
@@ -61,7 +61,7 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 // subscription may already have received it again. That new delivery has a different requeue count and is kept.
 func (h heldDelivery) forget() {
 	s := h.s
-	s.a.mu.Lock()
+	s.lock()
 	defer s.a.mu.Unlock()
 	for _, r := range h.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
@@ -84,7 +84,7 @@ func heldUntilDeleted(ctx context.Context, held []heldDelivery, id queue.ID) boo
 // awaitDeletion waits for the leader to report the deletion of s.queue. It reports whether s kept its unacknowledged messages until then.
 func (s *subscription) awaitDeletion(ctx context.Context) bool {
 	for {
-		s.a.mu.Lock()
+		s.lock()
 		known, held := s.resumed || s.state >= releasing, s.heldUntilDeleted
 		progress := s.a.progressing()
 		s.a.mu.Unlock()

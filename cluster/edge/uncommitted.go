@@ -12,25 +12,21 @@ import (
 // has those outcomes committed without further gathering. Requeues that the broker caused do not count, because a leader requeues the
 // messages of an exited node anyway.
 func (e *Edge) Uncommitted() map[Target]int {
-	e.mu.RLock()
-	attachments := slices.Collect(maps.Values(e.attachments))
-	e.mu.RUnlock()
 	counts := make(map[Target]int)
-	for _, a := range attachments {
-		if n := a.uncommitted(); n > 0 {
-			counts[a.target] = n
-		}
+	for _, a := range e.allAttachments() {
+		a.countUncommitted(counts)
 	}
 	return counts
 }
 
-func (a *attachment) uncommitted() (n int) {
+func (a *attachment) countUncommitted(counts map[Target]int) {
+	target := a.target
 	count := func(answer leader.Outcome, spans []leader.Span) {
 		if answer == leader.Unseen || answer == leader.Interrupt {
 			return
 		}
 		for _, span := range spans {
-			n += int(span.Last - span.First + 1)
+			counts[target] += int(span.Last - span.First + 1)
 		}
 	}
 	a.mu.Lock()
@@ -39,6 +35,9 @@ func (a *attachment) uncommitted() (n int) {
 		count(u.Answer, u.Spans)
 	}
 	for _, s := range a.subs {
+		if a == a.e.moves.waiting {
+			target = s.departure.from
+		}
 		for answer, spans := range s.outcomes {
 			count(leader.Outcome(answer), spans)
 		}
@@ -47,7 +46,6 @@ func (a *attachment) uncommitted() (n int) {
 		}
 		s.hurry()
 	}
-	return n
 }
 
 // Publishing lists the targets that have yet to respond to a publish that arrived at or before t.

@@ -183,7 +183,7 @@ func (e *Edge) AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFa
 
 // sessionOf returns the session that publishes to a queue, or nil if there is none yet.
 func (e *Edge) sessionOf(id queue.ID) *session {
-	t, ok := e.target(id)
+	t, ok := e.route(id)
 	if !ok {
 		return nil
 	}

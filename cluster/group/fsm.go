@@ -97,7 +97,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	f.streams.Applied(f.state, touched)
 	err := f.checkAwaited()
-	totals, retained := f.state.Totals(), f.state.Retained().Ledger()
+	totals, retained, moving := f.state.Totals(), f.state.Retained().Ledger(), f.state.InTransit()
 	f.mu.Unlock()
 	f.took.Add(time.Since(begin))
 	if err != nil {
@@ -106,7 +106,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if len(touched) > 0 {
 		f.applied(f.group, touched)
 	}
-	f.growth.checkDue(totals.Messages+totals.DeadLetters+retained.Messages == 0)
+	f.growth.checkDue(totals.Messages+totals.DeadLetters+retained.Messages == 0 && moving == nil)
 	return answers
 }
 

@@ -70,14 +70,14 @@ func (pr *proposer) proposeUnlessFrozen(ctx context.Context, c *pb.MetaCommand) 
 	return pr.propose(ctx, c)
 }
 
-// keepsCopiedDefinitions reports whether a topology command changes nothing, or only deletes queues that are not replicated.
+// keepsCopiedDefinitions reports whether a topology command changes nothing, ends a move, or only deletes queues that are not replicated.
 func (s *state) keepsCopiedDefinitions(encoded []byte) bool {
 	c, err := topology.DecodeCommand(encoded)
 	if err != nil {
 		return false
 	}
 	switch c := c.(type) {
-	case topology.DeleteOwned, topology.DropTransient:
+	case topology.DeleteOwned, topology.DropTransient, topology.EndMove:
 		return true
 	case topology.DeleteQueue:
 		if q := s.topology.Queue(c.VHost, c.Name); q != nil && q.Group == 0 {

@@ -45,6 +45,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
+	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/node/internal/slownode"
@@ -116,6 +117,7 @@ type builder struct {
 	eventExchange *outboxes.EventExchange
 	frontEnds     frontEnds
 	links         links.Links
+	mover         *queuemove.Mover
 	roles         *roles.Roles
 	finisher      *leftovers.Finisher
 	standbyAdmin  standbyOperator

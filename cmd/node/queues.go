@@ -156,6 +156,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		Memory:     b.memory.Budget,
 		VHostOf:    func(id queue.ID) string { return cluster.VHostOf(b.cluster.Meta, id) },
 		Locate:     func(id queue.ID) (edge.Target, bool) { return cluster.Locate(b.cluster.Meta, id) },
+		Moving:     func(id queue.ID) bool { return cluster.Moving(b.cluster.Meta, id) },
 		Replicas:   b.view.Replicas,
 		HomeAlive:  b.view.HomeAlive,
 		CutOff:     b.view.CutOffFrom,

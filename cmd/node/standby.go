@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/definitions"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/follower"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/groups"
@@ -28,6 +29,10 @@ func (b *builder) assembleStandby() {
 	b.closers = append(b.closers, caller)
 	b.certificates.Add("standby", caller.Authorities(func() string { return b.cluster.Meta.Pair().Get().Peer.CACert }))
 	m, memory, leaders := b.cluster.Meta, b.memory.Budget, b.newGroupLeaders()
+	b.mover = queuemove.NewMover(queuemove.MoverConfig{
+		Meta: m, Groups: leaders, Engine: b.cluster.Engines.Engine, Replica: b.cluster.Host.Group, Memory: memory, Logger: b.cfg.Logger,
+	})
+	m.Watch(b.mover.Changed)
 	copies, parts := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory}), b.standbyParts(leaders)
 	rounds := source.New(source.Config{
 		Store: m.Pair(), Groups: leaders, Definitions: copies, Parts: parts, RecoveryEpochs: b.recoveryEpochs, Defined: b.isDefined,

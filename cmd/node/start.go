@@ -167,6 +167,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("stream tracking", b.tracker.Run)
 	p.start("MQTT flow cleanup", b.mqttFlows.Run)
 	p.start("retained MQTT messages", b.retained.Run)
+	p.start("queue moves", b.mover.Run)
 	p.start("quotas", b.quotas.Run)
 	p.start("transient queues", func(ctx context.Context) error {
 		b.leading.Lead(ctx, cluster.TransientGroup, b.cluster.Self.Epoch, b.transient)

@@ -118,6 +118,9 @@ func (f *Forwarder) Sync(sq *queue.Queue) { f.pending = sq.PendingDeadLetters() 
 // Pending returns the number of messages that had not reached their targets at the last Sync.
 func (f *Forwarder) Pending() uint64 { return f.pending }
 
+// InFlight returns the number of messages that were sent and await a result.
+func (f *Forwarder) InFlight() int { return f.inFlight }
+
 // Reconfigure applies changed settings.
 func (f *Forwarder) Reconfigure(before *queue.Settings) {
 	if before.DeadLetters && !f.settings.DeadLetters {

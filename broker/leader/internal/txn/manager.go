@@ -23,8 +23,10 @@ type Request struct {
 
 // Host is the engine's side of a Manager.
 type Host interface {
-	// Queue returns the message tracker of a queue, or nil if the queue is deleted.
+	// Queue returns the message tracker of a queue, or nil if the queue is deleted or relocated.
 	Queue(id queue.ID) *tracker.Queue
+	// Relocated reports whether a move is the reason why Queue has returned nil.
+	Relocated(id queue.ID) bool
 	// Unpin calls q.Unpin, unless the queue has been removed.
 	Unpin(q *tracker.Queue, t *queue.TxSettlement, committed bool)
 	// Transact applies a step and waits for its result. It is never called on the engine's goroutine.
@@ -190,6 +192,9 @@ func (m *Manager) checkHeld(r Request) queue.TxRefusal {
 	for i := range r.Command.Settlements {
 		t := &r.Command.Settlements[i]
 		q := m.Host.Queue(t.Queue)
+		if q == nil && m.Host.Relocated(t.Queue) { // the coordinator tries again
+			return queue.TxRefusal{Reason: queue.TxLocked, Queue: t.Queue}
+		}
 		if q == nil {
 			return queue.TxRefusal{Reason: queue.TxQueueDeleted, Queue: t.Queue}
 		}

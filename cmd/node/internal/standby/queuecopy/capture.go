@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/internal/budget"
@@ -79,6 +80,10 @@ func start(g replica, h hold, since uint64, memory *budget.Budget) (*Capture, er
 
 // Status returns a replica's state, with the positions of the queues that have changed after the log index since, or of all if that is 0.
 func Status(g *group.Group, since uint64) (status round.GroupStatus) {
+	if since == IncomingCopies {
+		g.Locked(func(s *queue.State) { status.Positions = incomingPositions(s) })
+		return status
+	}
 	_ = g.InspectChanges(since, func(s *queue.State, applied, since uint64) { // a halted replica fails the caller's read barrier
 		status = statusOf(s, applied)
 		for q := range s.ChangedAfter(since) {
@@ -135,6 +140,8 @@ func (c *Capture) Select(_ context.Context, queues []round.QueuePosition) (round
 	for _, q := range queues {
 		bytes, err := c.recording.Select(q.Queue, q.Position)
 		switch {
+		case errors.Is(err, queue.ErrInTransit):
+			return round.Backlog{}, fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
 		case errors.Is(err, queue.ErrCopyAhead):
 			return round.Backlog{}, fmt.Errorf("%w: %w", round.ErrDiverged, err)
 		case err != nil:

@@ -1,0 +1,140 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/flow"
+	"github.com/warrenmq/warren/internal/varint"
+)
+
+// ErrInTransit means that a queue was held or has changed its group while it was being read. A later attempt finds it.
+var ErrInTransit = errors.New("the queue is moving to another queue group")
+
+// RecordQueue returns a Recording of one queue for its copy in another group, as of now. It is already cut. If the queue is held, the
+// Removals end with the state that a standby does not copy, and held is set. See ChangedAfter for since.
+func (s *State) RecordQueue(id ID, since uint64) (r *Recording, held bool, err error) {
+	stored, _ := s.stored(id)
+	q, phase := s.queues[stored], s.relocations[id].Phase
+	if q == nil || phase == Copying {
+		return nil, false, fmt.Errorf("queue %d is not in this group", id)
+	}
+	recorded := &recordedQueue{id: id, start: q.image(since, true), cut: q.cutImage(since), removes: true}
+	if phase == OnHold {
+		recorded.handover = s.handoverOf(id, q)
+	}
+	r = &Recording{state: s, since: since, level: s.level, queues: map[ID]*recordedQueue{id: recorded}}
+	r.copiedBytes = recordedQueueBytes + recorded.start.memory() + recorded.cut.memory()
+	return r, phase == OnHold, nil
+}
+
+// StoredBytesOf is like StoredBytes for one queue, which may be in transit.
+func (s *State) StoredBytesOf(id ID) uint64 {
+	stored, _ := s.stored(id)
+	q := s.queues[stored]
+	if q == nil {
+		return 0
+	}
+	return q.Bytes() + q.ScheduledBytes() + q.deadBytes + storedMessageBytes*(q.Messages()+q.Scheduled()+q.dead.messages)
+}
+
+// CopyPosition returns what the copy of a moving queue has received, or false if the group has no such copy.
+func (s *State) CopyPosition(id ID) (Position, bool) {
+	if s.relocations[id].Phase != Copying {
+		return Position{}, false
+	}
+	return s.queues[CopyID(id)].Position(), true
+}
+
+// handover is the last step of a move's copy. It sets the state that belongs to the cluster and not to the messages.
+//
+//	three last numbers uv, mark uv, held messages uv, held bytes uv, bytes of dead letters uv, counts as in a snapshot,
+//	excess: three uv, promoted u8, [three uv], for each list: lost ranges as in a snapshot, claims as in a snapshot
+type handover struct {
+	last                                     lastNumbers
+	mark, heldMessages, heldBytes, deadBytes uint64
+	counts                                   *counts
+	excess                                   excess
+	promoted                                 *promotedPosition
+	lost                                     [listKinds][]Range
+	claims                                   []byte // encoded, so that no copy shares them
+}
+
+func (s *State) handoverOf(id ID, q *Queue) *handover {
+	h := &handover{
+		last: q.lastNumbers(), mark: q.mark, heldMessages: q.heldMessages, heldBytes: q.heldBytes, deadBytes: q.deadBytes,
+		excess: s.excess[id], promoted: q.promoted, lost: s.losses[id].ranges,
+	}
+	if q.counts != nil {
+		h.counts = new(*q.counts)
+	}
+	own := make(flow.Claims)
+	if claims := s.claims[id]; claims != nil {
+		own[id] = claims
+	}
+	h.claims = own.Append(nil)
+	return h
+}
+
+func (h *handover) append(dst []byte) []byte {
+	dst = varint.AppendUvarints(append(dst, stepHandover), h.last[:]...)
+	dst = h.counts.append(varint.AppendUvarints(dst, h.mark, h.heldMessages, h.heldBytes, h.deadBytes), 0)
+	dst = varint.AppendBool(varint.AppendUvarints(dst, h.excess.next, h.excess.messages, h.excess.bytes), h.promoted != nil)
+	if p := h.promoted; p != nil {
+		dst = varint.AppendUvarints(dst, p.next, p.scheduled, p.deadLetter)
+	}
+	for _, ranges := range h.lost {
+		dst = appendAscending(dst, 0, ranges)
+	}
+	return append(dst, h.claims...)
+}
+
+func (r *reader) handover() *handover {
+	h := &handover{last: lastNumbers{r.Uvarint(), r.Uvarint(), r.Uvarint()}}
+	h.mark, h.heldMessages, h.heldBytes, h.deadBytes = r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
+	h.counts = r.counts(r.Uvarint())
+	h.excess = excess{next: r.Uvarint(), messages: r.Uvarint(), bytes: r.Uvarint()}
+	if r.Bool() {
+		h.promoted = &promotedPosition{next: r.Uvarint(), scheduled: r.Uvarint(), deadLetter: r.Uvarint()}
+	}
+	for kind := range h.lost {
+		h.lost[kind] = r.ascending(0)
+	}
+	claims := make(flow.Claims)
+	claims.Restore(&r.Reader)
+	h.claims = claims.Append(nil)
+	return h
+}
+
+// applyTo refuses a copy whose ledger would not balance, because that copy has other messages than its source.
+func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
+	ledger := Ledger{Held: q.Messages() + q.Scheduled(), Pending: q.dead.messages}
+	if h.counts != nil {
+		ledger.Counts = h.counts[:]
+	}
+	if !q.inTransit || q.lastNumbers() != h.last || !ledger.Balanced() {
+		return Stale
+	}
+	q.mark, q.heldMessages, q.heldBytes, q.counts, q.promoted = h.mark, h.heldMessages, h.heldBytes, nil, h.promoted
+	if h.counts != nil {
+		q.counts = new(*h.counts)
+	}
+	if q.dead.messages > 0 {
+		q.deadBytes = h.deadBytes
+	}
+	s.promoted = s.promoted || h.promoted != nil
+	id := q.id &^ copyBit
+	s.forgetAttributes(id)
+	if h.excess.next > 0 {
+		put(&s.excess, id, h.excess)
+	}
+	if len(slices.Concat(h.lost[:]...)) > 0 {
+		put(&s.losses, id, losses{ranges: h.lost})
+	}
+	claims, r := make(flow.Claims), newReader(h.claims)
+	if claims.Restore(&r.Reader); claims[id] != nil {
+		s.claims[id] = claims[id]
+	}
+	return Applied
+}

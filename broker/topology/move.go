@@ -1,0 +1,242 @@
+package topology
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// maxMoveText limits the stored reason and failure of a move.
+const maxMoveText = 512
+
+// QueueMove describes a queue's latest move between queue groups. It is zero if the queue has never been asked to move.
+type QueueMove struct {
+	Number   uint64 // counts the queue's moves, including those that have failed
+	From, To uint64 // the groups
+	Active   bool   // the move has not ended, and the queue is still in From
+	Pinned   bool   // an operator has chosen the queue's group, so balancing leaves the queue there
+	Reason   string // why the move was started
+	Failure  string // why the move has ended with the queue in From
+
+	Copied, Total uint64 // the latest report of the progress, in bytes
+}
+
+// Move returns the queue's latest move.
+func (q *Queue) Move() QueueMove {
+	if q.move == nil {
+		return QueueMove{}
+	}
+	return *q.move
+}
+
+// BeginMove starts a move of a replicated queue, which the leader of its group then carries out. The command does nothing if the queue is
+// already moving to that group. If To equals From, it only sets the pin. See RequireMoving.
+type BeginMove struct {
+	ID       queue.ID
+	From, To uint64
+	Pinned   bool
+	Reason   string
+}
+
+// ReportMove records the progress of an active move.
+type ReportMove struct {
+	ID                    queue.ID
+	Number, Copied, Total uint64
+}
+
+// EndMove decides a move. It switches the queue if Group is the move's target, and otherwise cancels the move. The first decision stands,
+// and Result.Queue shows it. A number that was never begun is accepted too: after a forced recovery has lost a switch, the group that has the
+// queue reports it in this way.
+type EndMove struct {
+	ID            queue.ID
+	Number, Group uint64
+	Failure       string
+}
+
+// UnpinQueues lets balancing move all queues again.
+type UnpinQueues struct{}
+
+func (BeginMove) command()   {}
+func (ReportMove) command()  {}
+func (EndMove) command()     {}
+func (UnpinQueues) command() {}
+
+// RequireMoving returns an error if the cluster level is too low for the commands that move queues. Older nodes cannot decode them, so call
+// it before proposing one.
+func (t *Topology) RequireMoving() error { return t.RequireLevel(level.Sixth, "moving a queue") }
+
+// MovingQueues lists the queues with an active move, sorted by ID.
+func (t *Topology) MovingQueues() []*Queue {
+	return slices.SortedFunc(maps.Values(t.moving), func(a, b *Queue) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// CheckMovable returns why the queue cannot change its group, or nil.
+func (q *Queue) CheckMovable() error {
+	name := queueNamed(q.VHost, q.Name)
+	switch {
+	case q.Stream():
+		return refuse(ErrPreconditionFailed, "cannot move %v: it is a stream, whose segment files belong to its queue group; "+
+			"use transfer_leadership or add_member, which act on the whole group", name)
+	case q.Group == 0:
+		return refuse(ErrPreconditionFailed, "cannot move %v: it is not replicated, and stays on the node where it was declared", name)
+	case q.Hidden():
+		return refuse(ErrPreconditionFailed, "cannot move %v: it belongs to an exchange", name)
+	}
+	return nil
+}
+
+func (t *Topology) beginMove(c BeginMove) (Result, error) {
+	if err := t.RequireMoving(); err != nil {
+		return Result{}, err
+	}
+	q := t.byID[c.ID]
+	if q == nil {
+		return Result{}, refuse(ErrNotFound, "cannot move the queue with ID %d: it was deleted", c.ID)
+	}
+	if err := q.CheckMovable(); err != nil {
+		return Result{}, err
+	}
+	m, name := q.Move(), queueNamed(q.VHost, q.Name)
+	switch {
+	case m.Active && m.To == c.To:
+		return Result{Queue: q}, nil
+	case m.Active:
+		return Result{}, refuse(ErrPreconditionFailed, "%v is already moving to queue group %d; wait for that move, or cancel it", name, m.To)
+	case q.Group != c.From || c.To == 0:
+		return Result{}, refuse(ErrPreconditionFailed, "%v has just moved to queue group %d; try again", name, q.Group)
+	case c.To == c.From:
+		m.Pinned = c.Pinned
+		return Result{Queue: t.setMove(q, q.Group, m)}, nil
+	}
+	q = t.setMove(q, q.Group, QueueMove{Number: m.Number + 1, From: c.From, To: c.To, Active: true, Pinned: c.Pinned, Reason: shortened(c.Reason)})
+	return Result{Queue: q, Changes: []Change{{Kind: QueueMoved, VHost: q.VHost, Queue: q}}}, nil
+}
+
+func (t *Topology) reportMove(c ReportMove) Result {
+	q := t.byID[c.ID]
+	if q == nil || !q.Move().Active || q.move.Number != c.Number {
+		return Result{Queue: q}
+	}
+	m := q.Move()
+	m.Copied, m.Total = c.Copied, c.Total
+	return Result{Queue: t.setMove(q, q.Group, m)}
+}
+
+func (t *Topology) endMove(c EndMove) (r Result, err error) {
+	if err := t.RequireMoving(); err != nil {
+		return r, err
+	}
+	q := t.byID[c.ID]
+	if q == nil || q.CheckMovable() != nil || c.Group == 0 {
+		return Result{Queue: q}, nil
+	}
+	m, group := q.Move(), q.Group
+	switch {
+	case c.Number > m.Number:
+		m, group = QueueMove{Number: c.Number, From: q.Group, To: c.Group, Reason: "a forced recovery had lost the queue's last move"}, c.Group
+	case c.Number < m.Number || !m.Active:
+		return Result{Queue: q}, nil
+	case c.Group == m.To:
+		m.Active, m.Copied, group = false, m.Total, m.To
+	default:
+		m.Active, m.Pinned, m.Failure = false, false, cmp.Or(shortened(c.Failure), "the move was canceled")
+	}
+	r.Queue = t.setMove(q, group, m)
+	if group != q.Group {
+		t.revisions++
+		r.Changes = append(r.Changes, Change{Kind: QueueChanged, VHost: q.VHost, Queue: r.Queue})
+	}
+	r.Changes = append(r.Changes, Change{Kind: QueueMoved, VHost: q.VHost, Queue: r.Queue})
+	return r, nil
+}
+
+func (t *Topology) unpinQueues() Result {
+	var pinned []*Queue
+	for _, q := range t.byID {
+		if q.Move().Pinned {
+			pinned = append(pinned, q)
+		}
+	}
+	for _, q := range pinned {
+		m := q.Move()
+		m.Pinned = false
+		t.setMove(q, q.Group, m)
+	}
+	return Result{}
+}
+
+// setMove replaces the queue with a copy, because readers may still hold the old value.
+func (t *Topology) setMove(old *Queue, group uint64, m QueueMove) *Queue {
+	now := *old
+	if now.Group, now.move = group, &m; m == (QueueMove{}) {
+		now.move = nil
+	}
+	t.forget(old)
+	t.keep(t.vhosts[old.VHost], &now)
+	return &now
+}
+
+func shortened(text string) string { return string([]rune(text[:min(len(text), maxMoveText)])) }
+
+// moveCommand encodes c, and returns false if c is not one of the commands above.
+func (w *writer) moveCommand(c Command) bool {
+	switch c := c.(type) {
+	case BeginMove:
+		w.begin(kindBeginMove, c.Reason)
+		w.uints(uint64(c.ID), c.From, c.To)
+		w.bool(c.Pinned)
+	case ReportMove:
+		w.begin(kindReportMove)
+		w.uints(uint64(c.ID), c.Number, c.Copied, c.Total)
+	case EndMove:
+		w.begin(kindEndMove, c.Failure)
+		w.uints(uint64(c.ID), c.Number, c.Group)
+	case UnpinQueues:
+		w.begin(kindUnpinQueues)
+	default:
+		return false
+	}
+	return true
+}
+
+func (r *reader) moveCommand(kind byte) Command {
+	switch kind {
+	case kindBeginMove:
+		return BeginMove{Reason: r.string(), ID: r.id(), From: r.number(), To: r.number(), Pinned: r.bool()}
+	case kindReportMove:
+		return ReportMove{ID: r.id(), Number: r.number(), Copied: r.number(), Total: r.number()}
+	case kindEndMove:
+		return EndMove{Failure: r.string(), ID: r.id(), Number: r.number(), Group: r.number()}
+	case kindUnpinQueues:
+		return UnpinQueues{}
+	}
+	r.fail("unknown kind of command")
+	return nil
+}
+
+func (w *writer) move(m *QueueMove) {
+	w.uints(m.Number, m.From, m.To, m.Copied, m.Total)
+	w.bool(m.Active)
+	w.bool(m.Pinned)
+	w.string(m.Reason)
+	w.string(m.Failure)
+}
+
+func (r *reader) move() *QueueMove {
+	return &QueueMove{
+		Number: r.number(), From: r.number(), To: r.number(), Copied: r.number(), Total: r.number(),
+		Active: r.bool(), Pinned: r.bool(), Reason: r.string(), Failure: r.string(),
+	}
+}
+
+func (w *writer) uints(list ...uint64) {
+	for _, n := range list {
+		w.uint(n)
+	}
+}
+
+func (r *reader) number() uint64 { return r.uint(math.MaxUint64) }

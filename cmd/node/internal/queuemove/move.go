@@ -1,0 +1,279 @@
+package queuemove
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/queuecopy"
+	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+const (
+	// roundBytes limits the messages of a round, and so how long it keeps the source's log from being compacted.
+	roundBytes = 32 << 20
+	// The queue is held after a complete round that took less than shortRound, or after maxCompleteRounds slower ones.
+	shortRound        = 150 * time.Millisecond
+	maxCompleteRounds = 10
+	// quietTimeout limits the wait for a queue to finish its transactions and settlements. It delivers nothing meanwhile.
+	quietTimeout = 500 * time.Millisecond
+	// A move is canceled if the queue has been held for maxHold, or if the copy has come no closer to its source for patience.
+	maxHold  = 5 * time.Second
+	patience = time.Minute
+	// reportEvery is the least time between two reports of the progress.
+	reportEvery = time.Second
+)
+
+var (
+	errOutdated  = errors.New("the target group has refused the copy; it may be frozen, or may still have the queue")
+	errNoCatchUp = fmt.Errorf("the queue has grown faster than it could be copied for %v; slow its publishers or add consumers, and try again", patience)
+)
+
+// move is one leader's work on the move of a queue.
+type move struct {
+	*Mover
+	queue   *topology.Queue
+	plan    topology.QueueMove
+	engine  *leader.Engine
+	replica *group.Group
+	logger  *slog.Logger
+
+	epoch uint64 // of the copy; see queue.OpenCopy
+	since uint64 // the source's log index at the last complete round
+
+	least      uint64    // the fewest bytes that the copy has lacked
+	progressed time.Time // when least was reached
+	held       time.Time // when the queue was first found held, or zero
+	reported   time.Time
+}
+
+func newMove(m *Mover, q *topology.Queue, engine *leader.Engine, replica *group.Group) *move {
+	plan := q.Move()
+	logger := m.cfg.Logger.With("vhost", q.VHost, "queue", q.Name, "from_group", plan.From, "to_group", plan.To)
+	return &move{Mover: m, queue: q, plan: plan, engine: engine, replica: replica, logger: logger, least: 1<<64 - 1}
+}
+
+// run returns when the move has been decided, or when ctx ends.
+func (m *move) run(ctx context.Context) {
+	if !m.isHeld() { // a held queue must not wait for other copies
+		select {
+		case m.slots <- struct{}{}:
+			defer func() { <-m.slots }()
+		case <-ctx.Done():
+			return
+		}
+	}
+	began := time.Now()
+	m.progressed, m.reported = began, began
+	end := topology.EndMove{ID: m.queue.ID, Number: m.plan.Number, Group: m.plan.To}
+	if err := m.copyWithRetries(ctx); err != nil {
+		end.Group, end.Failure = m.plan.From, err.Error()
+	}
+	for retry := retryDelays; ctx.Err() == nil; wait.Sleep(ctx, retry.Next()) {
+		// The decision ends ctx as soon as this node applies it.
+		deciding, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		r, err := m.cfg.Meta.Apply(deciding, end)
+		cancel()
+		switch {
+		case err != nil:
+			m.logger.Debug("cannot end the move of a queue; will retry", "error", err)
+			continue
+		case end.Failure != "":
+			m.logger.Warn("move of a queue canceled; the queue stays in its group", "reason", end.Failure)
+		case r.Queue != nil && r.Queue.Group == m.plan.To:
+			m.logger.Info("queue moved", "reason", m.plan.Reason, "took", time.Since(began), "held_for", time.Since(m.held))
+		}
+		return
+	}
+}
+
+var retryDelays = backoff.Exponential{First: 20 * time.Millisecond, Limit: time.Second}
+
+// copyWithRetries returns nil once the queue is held and the target group has committed all of it.
+func (m *move) copyWithRetries(ctx context.Context) error {
+	for retry := retryDelays; ; {
+		err := m.attempt(ctx)
+		m.cfg.Meta.View(func(t *topology.Topology) {
+			if err != nil && t.Closed() != nil {
+				err = permanent{t.Closed()}
+			}
+		})
+		_, final := errors.AsType[permanent](err)
+		switch {
+		case err == nil, final, errors.Is(err, round.ErrDiverged), errors.Is(err, round.ErrMalformed):
+			return err
+		case errors.Is(err, round.ErrNoSpace):
+			return fmt.Errorf("a node of queue group %d has a disk alarm; free disk space there, or choose another node", m.plan.To)
+		case errors.Is(err, round.ErrNoMemory):
+			return fmt.Errorf("a node of queue group %d has a memory alarm; clear it, or choose another node", m.plan.To)
+		case m.isHeld() && time.Since(m.held) >= maxHold, time.Since(m.progressed) >= patience:
+			return fmt.Errorf("no progress: %w", err)
+		}
+		m.logger.Debug("move of a queue interrupted; will retry", "error", err)
+		if !wait.Sleep(ctx, retry.Next()) {
+			return err
+		}
+	}
+}
+
+// permanent is an error that no further attempt would avoid.
+type permanent struct{ error }
+
+func (m *move) isHeld() (yes bool) {
+	m.replica.Locked(func(s *queue.State) {
+		r, _ := s.Relocation(m.queue.ID)
+		yes = r.Phase == queue.OnHold && r.Number == m.plan.Number
+	})
+	if yes && m.held.IsZero() {
+		m.held = time.Now()
+	}
+	return yes
+}
+
+// limited bounds one step of the move.
+func (m *move) limited(ctx context.Context, step func(context.Context) error) error {
+	deadline := m.progressed.Add(2 * patience)
+	if m.isHeld() {
+		deadline = m.held.Add(maxHold)
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	return step(ctx)
+}
+
+func (m *move) attempt(ctx context.Context) error {
+	if err := m.limited(ctx, m.open); err != nil {
+		return err
+	}
+	for complete := 0; ; {
+		var r roundResult
+		began := time.Now()
+		err := m.limited(ctx, func(ctx context.Context) (err error) { r, err = m.round(ctx); return err })
+		if r.complete {
+			complete++
+		}
+		switch {
+		case err != nil, r.complete && r.held:
+			return err
+		case r.held:
+		case r.complete && (time.Since(began) < shortRound || complete >= maxCompleteRounds):
+			if err := m.hold(ctx); err != nil {
+				return err
+			}
+		case time.Since(m.progressed) >= patience:
+			return permanent{errNoCatchUp}
+		default:
+			m.report(ctx, r)
+		}
+	}
+}
+
+// open makes this attempt the only writer of the copy.
+func (m *move) open(ctx context.Context) error {
+	settings := queue.Revise{Queue: m.queue.ID}
+	m.cfg.Meta.View(func(t *topology.Topology) {
+		q := t.QueueByID(m.queue.ID)
+		if q == nil { // the move stops in a moment
+			q = m.queue
+		}
+		settings.Revision, settings.Settings = t.SettingsRevision(), t.Settings(q)
+	})
+	open := queue.Relocate{Queue: m.queue.ID, Number: m.plan.Number, Step: queue.OpenCopy}
+	results, err := m.cfg.Groups.Propose(ctx, m.plan.To, queue.EncodeCommands(open, settings))
+	if err != nil {
+		return err
+	}
+	if len(results) == 0 || results[0].Status != queue.Applied {
+		return errOutdated
+	}
+	m.epoch, m.since = results[0].Count, 0
+	return nil
+}
+
+// hold stops the queue, unless the meta group could not decide the move now.
+func (m *move) hold(ctx context.Context) error {
+	if err := m.limited(ctx, m.cfg.Meta.Current); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, quietTimeout)
+	defer cancel()
+	return m.engine.Hold(ctx, m.queue.ID, m.plan.Number)
+}
+
+type roundResult struct {
+	complete, held bool
+	lacking, total uint64 // in bytes, after the round
+}
+
+// round sends the copy what it lacks, up to roundBytes.
+func (m *move) round(ctx context.Context) (r roundResult, err error) {
+	id := m.queue.ID
+	status, err := m.cfg.Groups.Status(ctx, m.plan.To, queuecopy.IncomingCopies)
+	if err != nil {
+		return r, err
+	}
+	i := slices.IndexFunc(status.Positions, func(p round.QueuePosition) bool { return p.Queue == id })
+	if i < 0 {
+		return r, errOutdated
+	}
+	if err := m.replica.AwaitCommitted(ctx, true); err != nil { // an earlier leader may have copied more than a deposed one has
+		return r, err
+	}
+	capture, err := queuecopy.StartQueue(m.replica, id, m.since, m.cfg.Memory)
+	if err != nil {
+		return r, err
+	}
+	defer capture.Close()
+	backlog, err := capture.Select(ctx, status.Positions[i:i+1])
+	if err != nil {
+		return r, err
+	}
+	writer := queuecopy.NewWriter(queuecopy.WriterConfig{Epoch: m.epoch, Propose: m.cfg.Groups.Propose, Memory: m.cfg.Memory})
+	defer writer.Close()
+	to := round.Target{Queue: queue.CopyID(id), Group: m.plan.To, Name: m.queue.Name}
+	emit := func(_ queue.ID, piece []byte) error { return writer.Write(ctx, to, piece) }
+	unfinished, err := capture.Additions(roundBytes, emit)
+	if err != nil {
+		return r, err
+	}
+	removals := round.NotEarly
+	if unfinished > 0 {
+		removals, r.lacking = round.EarlyAll, backlog.Bytes-min(backlog.Bytes, roundBytes)
+	}
+	if err := capture.Removals(removals, emit); err != nil {
+		return r, err
+	}
+	if err := writer.Flush(ctx); err != nil {
+		return r, err
+	}
+	r.complete, r.held, r.total = unfinished == 0, capture.Held, max(capture.Bytes, backlog.Bytes)
+	if r.complete {
+		m.since = capture.Started().Index
+	}
+	if r.lacking < m.least {
+		m.least, m.progressed = r.lacking, time.Now()
+	}
+	return r, nil
+}
+
+func (m *move) report(ctx context.Context, r roundResult) {
+	if time.Since(m.reported) < reportEvery {
+		return
+	}
+	m.reported = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, reportEvery)
+	defer cancel()
+	_, err := m.cfg.Meta.Apply(ctx, topology.ReportMove{ID: m.queue.ID, Number: m.plan.Number, Copied: r.total - r.lacking, Total: r.total})
+	if err != nil {
+		m.logger.Debug("cannot report the progress of a move", "error", err)
+	}
+}
