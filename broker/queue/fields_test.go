@@ -29,7 +29,8 @@ func TestSnapshotCarriesEveryField(t *testing.T) {
 	g.do(Renew{Queue: 1, Life: 9})
 	check(g.state)
 	g.do(Freeze{Epoch: 2, ForcedEpoch: 2})
-	for _, s := range []*State{g.state, seedState(t), ledgerState(t), presettledState(t), promotedWithLosses(t), offloadedStream(t).state, preparedState(t)} {
+	for _, s := range []*State{g.state, seedState(t), ledgerState(t), presettledState(t), promotedWithLosses(t), offloadedStream(t).state, preparedState(t),
+		heldState(t)} {
 		check(s)
 	}
 	for _, build := range []func(*siteGroup){rareQueueState, rareStreamState, rareMQTTState, copiedStream} {

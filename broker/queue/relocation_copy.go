@@ -116,6 +116,9 @@ func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	if !q.inTransit || q.lastNumbers() != h.last || !ledger.Balanced() {
 		return Stale
 	}
+	if h.promoted != nil && s.freeze.Epoch == 0 { // a new group is about to learn of the promotion, and cannot store the position before
+		return Gap
+	}
 	q.mark, q.heldMessages, q.heldBytes, q.counts, q.promoted = h.mark, h.heldMessages, h.heldBytes, nil, h.promoted
 	if h.counts != nil {
 		q.counts = new(*h.counts)

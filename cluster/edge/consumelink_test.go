@@ -116,7 +116,8 @@ func TestNoAckDeliveriesNeedNoLease(t *testing.T) {
 // A lease extension is measured from the ping's send time, not from the pong's arrival.
 func TestLatePongDoesNotRenewTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, link := &attachment{}, &consumeLink{lease: newLease()}
+		a, link := &attachment{}, &consumeLink{}
+		link.lease.Store(newLease())
 		a.renewLease(link)
 		time.Sleep(14 * time.Second)
 		a.renewLease(link)
