@@ -140,14 +140,17 @@ func (l *relocator) next(id queue.ID) (step func(context.Context) error, unsure 
 	}
 	switch {
 	case exists && !home && recorded && have.Number >= m.Number, have.Phase == queue.OnHold && have.Number > m.Number:
+		// The group has the queue from a move that the definitions lack, and reports that move again.
 		return func(ctx context.Context) error {
 			_, err := r.meta.Apply(ctx, topology.EndMove{ID: id, Number: have.Number + 1, Group: r.group})
 			l.note(id)
 			return err
 		}, true
 	case decided == 0, have.Number > decided:
+		// The group's latest move is undecided.
 		return nil, false
 	case home && (have.Number < decided || have.Phase == queue.OnHold || have.Phase == queue.Copying):
+		// The queue has moved here, or its move was canceled.
 		return func(ctx context.Context) error {
 			settings, defined := currentSettings(r.meta, id)
 			if !defined {
@@ -156,6 +159,8 @@ func (l *relocator) next(id queue.ID) (step func(context.Context) error, unsure 
 			return r.engine.Relocate(ctx, queue.Relocate{Queue: id, Number: decided, Step: queue.Arrive}, settings)
 		}, false
 	case !home && have.Phase != queue.Gone && (recorded || exists):
+		// Another group has the queue. This one has the held source or a canceled copy. It can have a queue that it still serves only if
+		// a forced recovery has lost the hold, and that queue is older than the one that has moved.
 		return func(ctx context.Context) error {
 			return r.engine.Relocate(ctx, queue.Relocate{Queue: id, Number: decided, Step: queue.Leave}, queue.Revise{})
 		}, false

@@ -139,6 +139,9 @@ func (e *Engine) do(at *attachment, r Request) {
 		if s := at.subs[r.Sub]; s != nil {
 			s.release()
 			delete(at.subs, r.Sub)
+			if s.q.holding { // the holder of a basic.get is released before its settlement commits, and the hold may overtake that
+				at.out.Send(Cancelled{Sub: r.Sub, Err: ErrRelocated})
+			}
 		}
 	}
 }

@@ -145,11 +145,13 @@ const drainTimeout = 30 * time.Second
 func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 	keeps := e.cfg.Frozen && (e.cfg.Standby == nil || !e.cfg.Standby())
 	return e.exec(ctx, func(done func()) {
-		if (keeps && e.hasDeadLetters(id)) || e.beginDrain(id) {
-			done()
-			return
-		}
-		e.control.Submit(queue.Forget{Queue: id}, func(queue.Result) { done() })
+		e.endHold(id, func() { // a held queue cannot forward its dead letters
+			if (keeps && e.hasDeadLetters(id)) || e.beginDrain(id) {
+				done()
+				return
+			}
+			e.control.Submit(queue.Forget{Queue: id}, func(queue.Result) { done() })
+		})
 	})
 }
 

@@ -179,6 +179,9 @@ func (e *Engine) touched(id queue.ID) {
 		e.dropRuntime(id)
 		return
 	}
+	if q := e.queues[id]; q != nil && q.missedHold() {
+		e.forget(q)
+	}
 	q := e.queues[id]
 	if q == nil {
 		e.log.Locked(func(s *queue.State) {

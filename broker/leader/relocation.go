@@ -39,6 +39,29 @@ type relocation struct {
 
 func (r *relocation) suspended() bool { return r.holding || r.arriving > 0 }
 
+// missedHold reports whether one log entry has held the queue and returned it, so that q still has the state from before the hold.
+func (q *queueRuntime) missedHold() (yes bool) {
+	if q.arriving == 0 && q.e.hasHeld.Load() {
+		q.e.log.Locked(func(s *queue.State) { yes = arrives(s, q.id) })
+	}
+	return yes
+}
+
+// endHold makes a held queue return, and then calls then.
+func (e *Engine) endHold(id queue.ID, then func()) {
+	var r queue.Relocation
+	if e.log.Locked(func(s *queue.State) { r, _ = s.Relocation(id) }); r.Phase != queue.OnHold {
+		then()
+		return
+	}
+	e.control.afterCommit(func() { // see Relocate
+		e.control.Submit(queue.Relocate{Queue: id, Number: r.Number, Step: queue.Arrive}, func(queue.Result) {
+			e.touched(id)
+			then()
+		})
+	})
+}
+
 // Explain returns ErrRelocated if err is ErrNoQueue for a queue that has taken part in a move. Otherwise it returns err.
 func (e *Engine) Explain(id queue.ID, err error) error {
 	if errors.Is(err, ErrNoQueue) {
@@ -178,7 +201,7 @@ func (q *queueRuntime) awaitEdges() {
 	})
 }
 
-// awaitResumed returns when an edge has resumed its subscriptions of a queue here. It gives up under the rules of limitTakeover.
+// awaitResumed returns when an edge has resumed its subscriptions of a queue here. It gives up after the same times as limitTakeover.
 func (e *Engine) awaitResumed(edge EdgeID, id queue.ID, number uint64) {
 	ctx, cancel := context.WithTimeout(e.router.ctx, e.cfg.Grace)
 	defer cancel()

@@ -13,12 +13,15 @@ import (
 var ErrInTransit = errors.New("the queue is moving to another queue group")
 
 // RecordQueue returns a Recording of one queue for its copy in another group, as of now. It is already cut. If the queue is held, the
-// Removals end with the state that a standby does not copy, and held is set. See ChangedAfter for since.
-func (s *State) RecordQueue(id ID, since uint64) (r *Recording, held bool, err error) {
+// Removals end with the state that a standby does not copy, and held is set. number is the move's; see ChangedAfter for since.
+func (s *State) RecordQueue(id ID, number, since uint64) (r *Recording, held bool, err error) {
 	stored, _ := s.stored(id)
 	q, phase := s.queues[stored], s.relocations[id].Phase
 	if q == nil || phase == Copying {
 		return nil, false, fmt.Errorf("queue %d is not in this group", id)
+	}
+	if phase == OnHold && s.relocations[id].Number != number { // the queue is about to return from a canceled move, and will change again
+		return nil, false, ErrInTransit
 	}
 	recorded := &recordedQueue{id: id, start: q.image(since, true), cut: q.cutImage(since), removes: true}
 	if phase == OnHold {

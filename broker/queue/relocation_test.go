@@ -53,7 +53,7 @@ func (m *testMove) batches(share uint64) (batches [][]byte, complete bool) {
 	if m.since < m.from.restoredAt {
 		m.since = 0
 	}
-	r, _, err := m.from.state.RecordQueue(m.id, m.since)
+	r, _, err := m.from.state.RecordQueue(m.id, m.number, m.since)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -310,4 +310,13 @@ func FuzzHandover(f *testing.F) {
 			m.to.reload()
 		}
 	})
+}
+
+func TestAMoveDoesNotTakeAnEarlierHoldForItsOwn(t *testing.T) {
+	source, target := twoGroups(t, Settings{})
+	m := &testMove{from: source.groups[0], to: target, id: 1, number: 1}
+	m.must(m.from, Hold)
+	if _, held, err := m.from.state.RecordQueue(m.id, 2, 0); held || !errors.Is(err, ErrInTransit) {
+		t.Errorf("move 2 of a queue that move 1 holds: held %v, error %v", held, err)
+	}
 }

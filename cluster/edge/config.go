@@ -216,8 +216,7 @@ func (e *Edge) Forget(id queue.ID) {
 	e.deletions.gone(id)
 }
 
-// ForgetAll drops all cached targets. It is called when the definitions are reset, because a reset does not report which
-// queues were deleted.
+// ForgetAll drops all cached targets. Where queues can move, call Reset instead.
 func (e *Edge) ForgetAll() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -35,6 +35,13 @@ type moves struct {
 
 	mu       sync.Mutex
 	switched map[queue.ID]time.Time // the queues that may still have subscriptions in their old group
+	asked    map[queue.ID]question  // the arriving queues whose leader is waiting for this node
+}
+
+// question records when a leader first called resuming for a move.
+type question struct {
+	number  uint64
+	lastSub uint64 // later subscriptions have begun after the hold
 }
 
 // departure records where a waiting subscription has come from.
@@ -44,7 +51,10 @@ type departure struct {
 }
 
 func newMoves(e *Edge) *moves {
-	return &moves{e: e, wake: make(chan struct{}, 1), waiting: newAttachment(e, Target{}), switched: make(map[queue.ID]time.Time)}
+	return &moves{
+		e: e, wake: make(chan struct{}, 1), waiting: newAttachment(e, Target{}),
+		switched: make(map[queue.ID]time.Time), asked: make(map[queue.ID]question),
+	}
 }
 
 func (m *moves) signal() { wait.Signal(m.wake) }
@@ -109,12 +119,16 @@ func (m *moves) advance() bool {
 		e.endDetour(id)
 	}
 	m.mu.Lock()
-	switched := maps.Clone(m.switched)
-	maps.DeleteFunc(m.switched, func(_ queue.ID, at time.Time) bool { return time.Since(at) >= relocationPatience })
-	maps.DeleteFunc(switched, func(id queue.ID, at time.Time) bool { return m.switched[id] == at })
+	var overdue []queue.ID
+	for id, at := range m.switched {
+		if time.Since(at) >= relocationPatience {
+			overdue = append(overdue, id)
+			delete(m.switched, id)
+		}
+	}
 	left := len(m.switched)
 	m.mu.Unlock()
-	for id := range switched {
+	for _, id := range overdue {
 		m.collect(id)
 	}
 	return m.resubscribe()+left+len(detours) > 0
@@ -130,8 +144,11 @@ func (m *moves) collect(id queue.ID) {
 		a.events.Lock()
 		a.mu.Lock()
 		for _, s := range a.subs {
-			if s.queue == id {
-				m.depart(s)
+			if s.queue != id {
+				continue
+			}
+			if m.depart(s); a.link != nil { // the leader keeps s until the link ends, if the queue has already moved back
+				a.link.fail()
 			}
 		}
 		a.mu.Unlock()
@@ -252,26 +269,40 @@ func (s *subscription) flushArrived(requests []leader.Request) []leader.Request 
 // resuming reports whether this node has a subscription of an arriving queue that the group's leader may not know yet. To find out, it
 // sends an empty settlement for each. Its report follows the Resume request, and any ErrRelocated that is still in transit.
 func (m *moves) resuming(group uint64, id queue.ID, number uint64) (yes bool) {
+	m.mu.Lock()
+	if m.asked[id].number != number {
+		m.asked[id] = question{number, m.e.subs.Load()}
+	}
+	lastSub := m.asked[id].lastSub
+	m.mu.Unlock()
 	transfers := m.transfers.Load()
 	for _, a := range m.e.allAttachments() {
 		a.mu.Lock()
 		for _, s := range a.subs {
 			switch {
-			case s.queue != id, s.state == subscribing, s.state == getting: // these hold nothing, and are refused until the takeover ends
+			case s.queue != id:
+			case s.state == subscribing, s.state == getting: // a response with messages may be in transit; later requests are refused
+				yes = yes || (s.requested && s.id <= lastSub && a != m.waiting)
 			case a.target.Group != group:
 				yes = true
 			case s.checked != number:
-				s.checked, s.modified = number, append(s.modified, leader.Settle{Sub: s.id, Queue: id, Answer: leader.Ack})
+				s.checked, s.probe, s.modified = number, 0, append(s.modified, leader.Settle{Sub: s.id, Queue: id, Answer: leader.Ack})
 				s.hurry()
 				yes = true
-			case !s.settled():
+			case s.probe == 0, len(a.unsettled) > 0 && a.unsettled[0].Number <= s.probe:
 				s.hurry()
 				yes = true
 			}
 		}
 		a.mu.Unlock()
 	}
-	return yes || m.transfers.Load() != transfers
+	if yes || m.transfers.Load() != transfers {
+		return true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.asked, id)
+	return false
 }
 
 // allAttachments includes moves.waiting.

@@ -94,6 +94,9 @@ func (h *Subscription) Modify(outcome leader.Outcome, seq uint64, m leader.Modif
 func (s *subscription) numberModified(requests []leader.Request) []leader.Request {
 	for _, settle := range s.modified {
 		requests = append(requests, s.number(settle))
+		if len(settle.Spans) == 0 {
+			s.probe = s.last
+		}
 	}
 	s.modified = nil
 	return requests

@@ -65,6 +65,7 @@ type subscription struct {
 	departure departure
 	arrived   bool   // the subscription has come from another group, and is not resumed yet
 	checked   uint64 // the latest move for which moves.resuming has sent an empty settlement
+	probe     uint64 // the number of that settlement, or 0 while it is unsent
 
 	outcome chan error      // result of Subscribe
 	ended   chan struct{}   // closed when Cancel is done
@@ -290,7 +291,7 @@ func (s *subscription) release(held leader.Outcome) {
 	if s.state == consuming || s.state == subscribing {
 		s.cancel = true
 	}
-	if s.state == consuming && s.a.link != nil {
+	if s.state == consuming && s.a.link != nil && !s.arrived {
 		s.a.pendingCancels[s.id] = struct{}{}
 	}
 	for seq := range s.unacked.All() {

@@ -53,6 +53,7 @@ type move struct {
 	least      uint64    // the fewest bytes that the copy has lacked
 	progressed time.Time // when least was reached
 	held       time.Time // when the queue was first found held, or zero
+	holdAsked  bool      // a hold that has timed out may still commit
 	reported   time.Time
 }
 
@@ -144,6 +145,8 @@ func (m *move) limited(ctx context.Context, step func(context.Context) error) er
 	deadline := m.progressed.Add(2 * patience)
 	if m.isHeld() {
 		deadline = m.held.Add(maxHold)
+	} else if m.holdAsked {
+		deadline = time.Now().Add(maxHold)
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -188,7 +191,7 @@ func (m *move) open(ctx context.Context) error {
 		settings.Revision, settings.Settings = t.SettingsRevision(), t.Settings(q)
 	})
 	open := queue.Relocate{Queue: m.queue.ID, Number: m.plan.Number, Step: queue.OpenCopy}
-	results, err := m.cfg.Groups.Propose(ctx, m.plan.To, queue.EncodeCommands(open, settings))
+	results, err := m.cfg.Groups.Propose(ctx, m.plan.To, queue.EncodeCommands(open))
 	if err != nil {
 		return err
 	}
@@ -196,7 +199,8 @@ func (m *move) open(ctx context.Context) error {
 		return errOutdated
 	}
 	m.epoch, m.since = results[0].Count, 0
-	return nil
+	_, err = m.cfg.Groups.Propose(ctx, m.plan.To, queue.EncodeCommands(settings)) // without the copy, this would create a queue
+	return err
 }
 
 // hold stops the queue, unless the meta group could not decide the move now.
@@ -206,6 +210,7 @@ func (m *move) hold(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, quietTimeout)
 	defer cancel()
+	m.holdAsked = true
 	return m.engine.Hold(ctx, m.queue.ID, m.plan.Number)
 }
 
@@ -228,7 +233,7 @@ func (m *move) round(ctx context.Context) (r roundResult, err error) {
 	if err := m.replica.AwaitCommitted(ctx, true); err != nil { // an earlier leader may have copied more than a deposed one has
 		return r, err
 	}
-	capture, err := queuecopy.StartQueue(m.replica, id, m.since, m.cfg.Memory)
+	capture, err := queuecopy.StartQueue(m.replica, id, m.plan.Number, m.since, m.cfg.Memory)
 	if err != nil {
 		return r, err
 	}

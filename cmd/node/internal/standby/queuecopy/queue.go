@@ -30,12 +30,12 @@ type QueueCapture struct {
 }
 
 // StartQueue captures a queue's changes after the log index since, or all of it if that is 0. The caller must close the capture.
-func StartQueue(g *group.Group, id queue.ID, since uint64, memory *budget.Budget) (QueueCapture, error) {
+func StartQueue(g *group.Group, id queue.ID, move, since uint64, memory *budget.Budget) (QueueCapture, error) {
 	c := QueueCapture{Capture: &Capture{group: g, hold: g.StartCapture(nil), memory: memory.Account(budget.Reading, "")}}
 	var err error
 	halted := g.InspectChanges(since, func(s *queue.State, applied, since uint64) {
 		c.state, c.started = s, round.GroupStatus{Index: applied}
-		c.recording, c.Held, err = s.RecordQueue(id, since)
+		c.recording, c.Held, err = s.RecordQueue(id, move, since)
 		c.Bytes = s.StoredBytesOf(id)
 	})
 	if err = cmp.Or(halted, err); err == nil {

@@ -1,0 +1,77 @@
+package leader_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// The edge must keep the settlement, because the hold may precede it in the log.
+func TestAGetThatIsSettledDuringAHoldIsResumed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &slowLog{}
+		r := newRig(t, leader.Config{Log: log})
+		r.publish("1")
+		at, o := r.connect("a", leader.Get{Sub: 1, Queue: q1})
+		want(t, "get", o.take(), "1:got true 1 left 0")
+		log.hold(true)
+		held := make(chan error, 1)
+		go func() { held <- r.engine.Hold(t.Context(), q1, 1) }()
+		synctest.Wait()
+		request(t, at, settle(1, 1, leader.Ack, 1, 1), leader.Release{Sub: 1})
+		synctest.Wait()
+		log.hold(false)
+		must(t, <-held)
+		if got := o.take(); len(got) == 0 || got[0] != "1:cancelled "+leader.ErrRelocated.Error() {
+			t.Errorf("the edge has got %q", got)
+		}
+	})
+}
+
+func TestAQueueServesAgainIfOneEntryHoldsAndReturnsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, queue.Settings{})
+		must(t, r.engine.Hold(t.Context(), q1, 1))
+		must(t, r.engine.Relocate(t.Context(), queue.Relocate{Queue: q1, Number: 1, Step: queue.Arrive}, queue.Revise{Queue: q1}))
+		time.Sleep(time.Second)
+		r.connect("a", subscription(1, consumer(1)))
+		synctest.Wait()
+		entry := queue.EncodeCommands(queue.Relocate{Queue: q1, Number: 2, Step: queue.Hold}, queue.Relocate{Queue: q1, Number: 2, Step: queue.Arrive})
+		r.log.Propose(entry, func([]queue.Result, error) {})
+		time.Sleep(time.Second)
+		r.log.Locked(func(s *queue.State) {
+			if now, _ := s.Relocation(q1); now.Number != 2 || now.Phase != queue.Present {
+				t.Errorf("the group has %+v", now)
+			}
+		})
+	})
+}
+
+func TestAHeldQueueForwardsItsDeadLettersBeforeItIsDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, withDLX)
+		at, o := r.connect("a", subscription(1, consumer(1)))
+		r.publish("1")
+		o.take()
+		r.router.hold()
+		request(t, at, settle(1, 1, leader.Reject, 1, 1))
+		want(t, "rejected", r.router.take(), "q1:1 rejected")
+		must(t, r.engine.Hold(t.Context(), q1, 1))
+		must(t, r.engine.Forget(t.Context(), q1))
+		time.Sleep(time.Second)
+		if got := r.router.take(); !slices.Equal(got, []string{"q1:1 rejected"}) {
+			t.Errorf("after the deletion, the dead letters are %q", got)
+		}
+		r.router.answer(nil)
+		time.Sleep(time.Second)
+		r.log.Locked(func(s *queue.State) {
+			if _, recorded := s.Relocation(q1); recorded || s.Queue(q1) != nil {
+				t.Error("the queue is still there")
+			}
+		})
+	})
+}
