@@ -106,7 +106,7 @@ func (r *Recorder) queuePolicies(t *topology.Topology, vhost string) (compare fu
 	}
 }
 
-// Changes records an event for each virtual host, exchange, queue or binding added to or removed from t.
+// Changes records an event for each virtual host, exchange, queue or binding added to or removed from t, and for each move of a queue.
 func (r *Recorder) Changes(t *topology.Topology, changes []topology.Change, in Cluster) {
 	for _, c := range changes {
 		switch c.Kind {
@@ -126,12 +126,27 @@ func (r *Recorder) Changes(t *topology.Topology, changes []topology.Change, in C
 			if listed(c.Queue) {
 				r.add("queue.deleted", queueFields(c.Queue))
 			}
+		case topology.QueueMoved:
+			r.queueMoved(c.Queue, in)
 		case topology.BindingAdded:
 			r.add("binding.created", bindingFields(c.Binding))
 		case topology.BindingRemoved:
 			r.add("binding.deleted", bindingFields(c.Binding))
 		}
 	}
+}
+
+// queueMoved records the start or the end of a move.
+func (r *Recorder) queueMoved(q *topology.Queue, in Cluster) {
+	m, f, key := q.Move(), queueFields(q), "queue.move.completed"
+	f["from_group"], f["to_group"], f["reason"] = int64(m.From), int64(m.To), m.Reason
+	f["leader"], f["members"] = in.Place(q)
+	if m.Active {
+		key = "queue.move.started"
+	} else if m.Failure != "" {
+		key, f["failure"] = "queue.move.failed", m.Failure
+	}
+	r.add(key, f)
 }
 
 // listed reports whether operators see the queue in listings.

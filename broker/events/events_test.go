@@ -67,6 +67,30 @@ func TestDefinitionChangesEmitEvents(t *testing.T) {
 	}
 }
 
+func TestMoveEmitsItsStartAndItsEnd(t *testing.T) {
+	top := topology.New()
+	top.SetLevel(6)
+	record(t, top, topology.DeclareVHost{VHost: topology.VHost{Name: "v"}})
+	record(t, top, topology.DeclareQueue{Queue: topology.Queue{VHost: "v", Name: "q", Durable: true, Group: 1}})
+	id := top.Queue("v", "q").ID
+	for _, step := range []struct {
+		command     topology.Command
+		want, field string
+	}{
+		{topology.BeginMove{ID: id, From: 1, To: 1, Pinned: true}, "", ""},
+		{topology.BeginMove{ID: id, From: 1, To: 2, Reason: "busy"}, "queue.move.started", "reason:busy"},
+		{topology.ReportMove{ID: id, Number: 1, Copied: 1, Total: 2}, "", ""},
+		{topology.EndMove{ID: id, Number: 1, Group: 1, Failure: "full"}, "queue.move.failed", "failure:full"},
+		{topology.BeginMove{ID: id, From: 1, To: 2}, "queue.move.started", "from_group:1"},
+		{topology.EndMove{ID: id, Number: 2, Group: 2}, "queue.move.completed", "to_group:2"},
+	} {
+		got := record(t, top, step.command)
+		if strings.Join(got.keys, " ") != step.want || !strings.Contains(strings.Join(got.texts, " "), step.field) {
+			t.Errorf("%+v: got %q with %q, want %q with %q", step.command, got.keys, got.texts, step.want, step.field)
+		}
+	}
+}
+
 func TestUserChangesEmitEvents(t *testing.T) {
 	var r Recorder
 	var got collector

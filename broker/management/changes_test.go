@@ -62,6 +62,7 @@ var exampleBodies = map[string]string{
 	"DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete":   `{"node":"n1"}`,
 	"PUT /api/queues/quorum/{vhost}/{queue}/leader":               `{"node":"n2"}`,
 	"POST /api/queues/quorum/replicas/on/{node}/grow":             `{"vhost_pattern":".*","queue_pattern":".*","strategy":"all"}`,
+	"PUT /api/warren/queues/{vhost}/{queue}/move":                 `{"node":"n2"}`,
 	"POST /api/warren/rebalance":                                  `{"type":"quorum"}`,
 	"POST /api/warren/replicas/grow":                              `{"count":2,"vhost_pattern":".*","queue_pattern":".*","strategy":"all"}`,
 	"PUT /api/warren/groups/{group}/leader":                       `{"node":"n1"}`,

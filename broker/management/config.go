@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/moveplan"
 	"github.com/warrenmq/warren/internal/removal"
 	"github.com/warrenmq/warren/internal/standby"
 )
@@ -160,6 +161,8 @@ type Config struct {
 	// StandbyOperator and StandbyLink serve the routes of the warm standby. They are optional.
 	StandbyOperator standby.Operator
 	StandbyLink     standby.Link
+	// Moves moves queues between queue groups. It is optional.
+	Moves moveplan.Operator
 
 	Authenticator Authenticator
 	// Penalty delays the response to a failed login. It is optional.

@@ -166,7 +166,7 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 }
 
 // addStats queries the leaders of all queues at once. A queue is shown as down if its leader does not respond. If the leader responds but
-// omits the queue, the queue is shown as empty, without samples.
+// omits the queue, the queue is shown as empty, without samples. A queue that may be between two groups has no statistics instead.
 func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, request nodequery.Request) {
 	request.Queues = ids
 	known := make(map[queue.ID]*observe.Queue, len(list))
@@ -186,6 +186,9 @@ func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.I
 		q := known[ids[i]]
 		if q == nil && !responded[list[i].Node] {
 			list[i].State = "down"
+			continue
+		}
+		if q == nil && list[i].Move != nil {
 			continue
 		}
 		if q == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/moves"
 	"github.com/warrenmq/warren/broker/management/internal/streams"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -22,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/moveplan"
 )
 
 // queueAPI serves queues.
@@ -98,6 +100,10 @@ type queueJSON struct {
 
 	Settings      map[string]any     `json:"effective_settings,omitzero"` // see wantsSettings
 	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
+
+	Group  uint64           `json:"group,omitempty"`  // the queue group of a replicated queue
+	Pinned bool             `json:"pinned,omitempty"` // balancing leaves the queue in its group
+	Move   *moveplan.Status `json:"move,omitempty"`   // the latest move to another group
 
 	Owner *ConnectionDetails `json:"owner_pid_details,omitempty"` // the connection that an exclusive queue belongs to
 	*lengthsJSON
@@ -235,6 +241,7 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	wanted := func(member string) bool { return only == "" || only == member }
 	j := queueJSON{
 		Name: q.Name, VHost: q.VHost, Type: q.Type(), Durable: q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive, State: "running",
+		Group: q.Group, Pinned: q.Move().Pinned, Move: moves.StatusOf(q),
 	}
 	if q.Paused {
 		j.State = "paused"

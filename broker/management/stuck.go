@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
+	"github.com/warrenmq/warren/broker/management/internal/moves"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
@@ -146,7 +147,7 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, p api.Params) e
 	facts := s.gatherFacts(r.Context(), &request, &reports, cluster.Cluster, &sum)
 	s.outcomes.addTo(r.Context(), facts, reports.facts, <-links)
 	report := doctor.Diagnose(facts)
-	sum.Silenced, sum.Notes = report.Silenced, report.Notes
+	sum.Silenced, sum.Notes = report.Silenced, append(report.Notes, moves.Notes(s.defs, request.VHosts)...)
 	sum.Verdict, sum.Summary, sum.Findings, sum.Unknown = report.Verdict, report.Summary, report.Findings, report.Unknown
 	return api.Reply(w, &sum)
 }

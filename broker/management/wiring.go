@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/features"
 	"github.com/warrenmq/warren/broker/management/internal/links"
 	"github.com/warrenmq/warren/broker/management/internal/messages"
+	"github.com/warrenmq/warren/broker/management/internal/moves"
 	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/management/internal/parameters"
 	"github.com/warrenmq/warren/broker/management/internal/sse"
@@ -156,6 +157,9 @@ func (s *Server) clusterRoutes(defs api.Catalog) []api.Route {
 			defs: defs, audit: s.audit, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, replicas: cfg.Replicas,
 			closed: cfg.Restrictions.replicas(),
 		}).routes(),
+		(&moves.API{
+			Defs: defs, Audit: s.audit, Operator: cfg.Moves, ResolveNode: s.gate.ResolveNode, Closed: cfg.Restrictions.replicas(), Timeout: cfg.Timeout,
+		}).Routes(),
 		s.rebalancer.routes(),
 		s.nodeAPI.removals.routes(),
 		(&healthAPI{

@@ -89,7 +89,8 @@ func readOnlyNode(t *testing.T) http.HandlerFunc {
 		var body struct {
 			DryRun bool `json:"dry_run"`
 		}
-		previews := r.URL.Path == "/api/standby/failback" && json.NewDecoder(r.Body).Decode(&body) == nil && body.DryRun
+		checks := r.URL.Path == "/api/standby/failback" || strings.HasSuffix(r.URL.Path, "/move")
+		previews := checks && json.NewDecoder(r.Body).Decode(&body) == nil && body.DryRun
 		if r.Method != http.MethodGet && !previews {
 			t.Errorf("a dry run sent %s %s", r.Method, r.URL)
 		}

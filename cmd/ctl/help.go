@@ -297,6 +297,7 @@ func exampleArguments() map[string][]string {
 		"migrate": {"--from http://admin@rabbit:15672 --from-password-file secret.txt --dry-run",
 			`--from https://admin@rabbit:15671 -p shop --queues '^orders\.'`},
 		"move_messages":                {"orders orders.eu --header region=eu"},
+		"move_queue":                   {"orders n2", "orders n2 --separate", "scratch n1 --replicas 1", "orders --cancel"},
 		"peek":                         {"orders 1"},
 		"publish":                      {"orders 'hello'", `--exchange events order.created '{"id":1}'`, "orders --lines --file orders.jsonl"},
 		"rebalance":                    {"all", "quorum --vhost-pattern '^shop$'"},

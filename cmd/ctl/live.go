@@ -109,7 +109,7 @@ func listQueues() *command {
 		},
 		shape: func(r row) {
 			r["pid"], r["oldest_message_age"] = pid(r["leader"], r["name"]), oldestAge(r)
-			r["messages_paged_out"] = pagedOut(r)
+			r["messages_paged_out"], r["move"], r["pinned"] = pagedOut(r), moveSummary(r["move"]), r["pinned"] == true
 			if owner := nameIn(r["owner_pid_details"]); owner != nil {
 				r["owner_pid"] = pid(r["node"], owner)
 			}
@@ -127,7 +127,7 @@ func listQueues() *command {
 			message_bytes message_bytes_ready message_bytes_unacknowledged
 			message_bytes_ram message_bytes_persistent head_message_timestamp disk_reads disk_writes consumers consumer_utilisation
 			consumer_capacity memory state type leader members online oldest_message_age messages_deduplicated deduplication_ids
-			group_key group_keys_owned messages_waiting_for_key message_bytes_local message_bytes_remote`),
+			group_key group_keys_owned messages_waiting_for_key message_bytes_local message_bytes_remote group pinned move`),
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&online, "online", false, "list only queues that have a leader")
 			f.BoolVar(&offline, "offline", false, "list only queues that have no leader")

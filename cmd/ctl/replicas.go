@@ -35,7 +35,7 @@ func replicaCommands() []*command {
 			"Removes a queue's replica from a node", "Removing a replica of queue %s on node %s..."),
 		changeReplica("delete_replica [--vhost <vhost>] <queue> <node>", inStreams, http.MethodDelete, "replicas/delete",
 			"Removes a stream's replica from a node", "Removing a replica of queue %s on node %s..."),
-		transferLeadership(),
+		transferLeadership(), moveQueueCommand(),
 		growCommand(), growToCountCommand(), shrinkCommand(), rebalanceCommand(),
 		{
 			use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", section: healthChecks, tools: inQueues,
@@ -132,7 +132,8 @@ func changeReplica(use string, of programs, method, path, short, banner string) 
 func transferLeadership() *command {
 	cmd := changeReplica("transfer_leadership [--vhost <vhost>] [--group] <queue> <node>", inQueues|inStreams, http.MethodPut,
 		"leader", "Moves a queue's leader to a node", "Transferring leadership of queue %s to node %s...")
-	cmd.long = "The node remains the preferred leader until the next `rebalance`, even if it leads more queues than other nodes. " + groupsShared
+	cmd.long = "The node remains the preferred leader until the next `rebalance`, even if it leads more queues than other nodes. " + groupsShared +
+		" To move only one queue, use `move_queue`."
 	ofQueue, group := cmd.run, false
 	cmd.flags = func(f *pflag.FlagSet) {
 		f.BoolVar(&group, "group", false, "treat <queue> as a queue group ID instead of a queue name")

@@ -118,6 +118,7 @@ type builder struct {
 	frontEnds     frontEnds
 	links         links.Links
 	mover         *queuemove.Mover
+	moves         *queuemove.Admin
 	roles         *roles.Roles
 	finisher      *leftovers.Finisher
 	standbyAdmin  standbyOperator

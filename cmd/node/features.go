@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/listener/httpserver"
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/meta"
@@ -22,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/operator"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
+	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/cmd/node/internal/settling"
@@ -44,6 +46,9 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		return err
 	}
 	b.roster.Register(b.server)
+	b.moves = &queuemove.Admin{
+		Meta: b.cluster.Meta, Nodes: b.view, Space: queuemove.Survey{Peers: nodequery.Client{Broadcast: b.roster.AskAll, Logger: b.cfg.Logger}},
+	}
 	b.importer, b.pauser = b.newImporter(), b.newPauser()
 	b.eventExchange = outboxes.NewEventExchange(outboxes.ExchangeConfig{
 		VHost: b.cfg.eventVHost(), Outboxes: b.outboxes, Meta: b.cluster.Meta, View: b.view, Apply: b.importer.VHosts.Apply, Logger: b.cfg.Logger,
@@ -165,7 +170,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement},
 		Capture:     capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		MaxEventStreams: c.httpConns.management / 2, // the other half stays free for requests
-		StandbyOperator: b.standbyAdmin, StandbyLink: b.roles, Unreplicated: b.unreplicated,
+		StandbyOperator: b.standbyAdmin, StandbyLink: b.roles, Unreplicated: b.unreplicated, Moves: b.moves,
 		Closed:    func() (string, []string) { return b.gate.Refusal(), b.gate.LocalUsers() },
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,

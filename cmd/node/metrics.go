@@ -31,6 +31,7 @@ func (b *builder) startMetrics(p *parts) error {
 		b.spiller.Collect,
 		b.memory.Collect,
 		collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Collect,
+		collect.Moves{Meta: b.cluster.Meta, Engines: b.cluster.Engines}.Collect,
 		collect.MQTT{Meta: b.cluster.Meta, Retained: b.retained.Ledger}.Collect,
 		collect.Tiering{Store: b.objectStore, Claim: b.claim, Host: b.cluster.Host}.Collect,
 		b.xmppCluster().Collect,

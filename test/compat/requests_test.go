@@ -79,6 +79,7 @@ var requests = map[string][]request{
 	"PUT /api/queues/quorum/{vhost}/{queue}/leader":             {{body: `{"node":"{node}"}`}},
 	"POST /api/queues/quorum/replicas/on/{node}/grow":           {{body: `{"vhost_pattern":"v","queue_pattern":"q","strategy":"all"}`}},
 	"POST /api/warren/replicas/grow":                            {{body: `{"count":1,"vhost_pattern":"v","queue_pattern":"q","strategy":"all"}`}},
+	"PUT /api/warren/queues/{vhost}/{queue}/move":               {{body: `{"node":"{node}"}`}},
 	"PUT /api/warren/groups/{group}/leader":                     {{body: `{"node":"{node}"}`}},
 	"PUT /api/warren/nodes/{node}/log/level":                    {{body: `{"value":"info"}`}},
 	"PUT /api/warren/nodes/{node}/limits/memory":                {{body: `{"value":"0.6"}`}},

@@ -77,6 +77,7 @@ var recipes = []recipe{
 	{match: `/limits/disk$`, body: `{"value":"1MB"}`},
 	{match: `/log/level$`, body: `{"value":"info"}`},
 	{match: `/leader$`, body: `{"node":"n1"}`},
+	{match: `^PUT .*\{queue\}/move$`, body: `{"node":"n1"}`},
 	{match: `/on/\{node\}/grow$`, body: `{` + allQueues + `,"strategy":"all"}`},
 	{match: `/replicas/grow$`, body: `{` + allQueues + `,"strategy":"all","count":1}`},
 	{match: `^POST /api/warren/rebalance`, body: `{` + allQueues + `}`},

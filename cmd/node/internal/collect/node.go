@@ -76,6 +76,7 @@ func (n *Node) Totals() metrics.Node {
 // Queues returns the metrics of the queues led by this node. It omits hidden queues and reply queues.
 func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 	byID := n.Engines.Figures(ctx)
+	Moves{n.Meta, n.Engines}.addHeld(ctx, byID)
 	capacities := make(map[queue.ID]float64)
 	for _, c := range n.Recorder.Capacities(ctx) {
 		capacities[c.Queue] = c.Value
@@ -85,7 +86,10 @@ func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 			if q.Hidden() || topology.IsReplyQueue(q.Name) {
 				continue
 			}
-			f := byID[q.ID]
+			f, known := byID[q.ID]
+			if !known && q.Move().Number > 0 {
+				continue // the queue is between two groups, and must not look empty
+			}
 			one := metrics.Queue{
 				ID: q.ID, VHost: q.VHost, Name: q.Name, Type: stats.TypeOf(q.Type()),
 				Ready: f.Ready, Unacked: f.Unacked, Bytes: f.Bytes, OutBytes: f.OutBytes, Consumers: f.Consumers,

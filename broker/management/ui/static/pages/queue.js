@@ -17,6 +17,7 @@ import { deduplicationFacts } from "../parts/deduplication.js";
 import { Ledger } from "../parts/ledger.js";
 import { Paged, Table, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
+import { MoveButton, moveFacts } from "../parts/move.js";
 import { publish } from "../parts/publish.js";
 import { PauseButton } from "../parts/pause.js";
 import { Scheduled } from "../parts/scheduled.js";
@@ -28,7 +29,7 @@ const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", set
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
 // All but the consumers, who may be thousands.
-const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_settings,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_bytes_ready,message_stats," +
+const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_settings,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,group,pinned,move,state,policy,operator_policy,idle_since,consumers,message_bytes,message_bytes_ready,message_stats," +
   "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,messages_scheduled,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
@@ -47,6 +48,7 @@ export function OneQueue({ name: [vhost, name] }) {
       <span class="grow" />
       <button type="button" onClick=${() => publish(vhost, "", name, reload)}>Publish</button>
       <${PauseButton} q=${q} done=${reload} />
+      <${MoveButton} q=${q} done=${reload} />
       <button type="button" class="danger" onClick=${() => purgeQueues([q], reload)}>Purge</button>
       <button type="button" class="danger" onClick=${() => removeQueues([q], () => go(["queues"]))}>Delete</button>
     </div>
@@ -84,6 +86,7 @@ function Overview({ q, vhost, name, past, at }) {
   <${Section} title="Details">
     <${Facts} of=${[
       ["Type", queueType(q)], ["Virtual host", q.vhost], ["Leader", html`<${Node} name=${q.node} />`],
+      ...moveFacts(q),
       ["Features", featuresOf(q).map(({ title }) => html`<div>${title}</div>`).concat(q.durable ? [] : html`<div>Transient</div>`)],
       ...deduplicationFacts(q),
       ["Policy", q.policy], ["Operator policy", q.operator_policy], ["Idle since", when(q.idle_since)],

@@ -1,0 +1,158 @@
+package queuemove
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/meta"
+)
+
+// proposal is a move that has not begun, with the state of the cluster against which it is checked.
+type proposal struct {
+	queue      *topology.Queue
+	policySize int // the queue's target-group-size, or 0
+	from, to   meta.GroupInfo
+
+	nodes  []meta.Node
+	groups []meta.GroupInfo
+	moving []*topology.Queue
+}
+
+// inspect reads the current state, and refuses a queue that cannot move anywhere.
+func (a *Admin) inspect(ctx context.Context, find func(*topology.Topology) *topology.Queue) (*proposal, error) {
+	err := a.Meta.Current(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cannot move a queue without a majority of the meta group: %w", err)
+	}
+	p := new(proposal)
+	a.Meta.View(func(t *topology.Topology) {
+		if p.queue = find(t); p.queue == nil {
+			err = &topology.Error{Kind: topology.ErrNotFound, Text: "cannot move the queue: it was deleted"}
+			return
+		}
+		err = cmp.Or(t.Closed(), p.queue.CheckMovable(), t.RequireMoving())
+		p.policySize, p.moving = policy.TargetSize(t.QueuePolicies(p.queue)), t.MovingQueues()
+	})
+	if err != nil {
+		return nil, err
+	}
+	p.nodes, p.groups = a.Meta.Nodes(), a.Meta.Groups()
+	p.from, _ = p.group(p.queue.Group) // groups are never deleted
+	return p, nil
+}
+
+func (p *proposal) group(id uint64) (meta.GroupInfo, bool) {
+	if i := slices.IndexFunc(p.groups, func(g meta.GroupInfo) bool { return g.ID == id }); i >= 0 {
+		return p.groups[i], true
+	}
+	return meta.GroupInfo{}, false
+}
+
+// node returns a placeholder for a node that has been removed from the cluster.
+func (p *proposal) node(id string) meta.Node {
+	if i := slices.IndexFunc(p.nodes, func(n meta.Node) bool { return n.ID == id }); i >= 0 {
+		return p.nodes[i]
+	}
+	return meta.Node{ID: id, Name: id}
+}
+
+func (p *proposal) refuse(format string, args ...any) error {
+	return refusal("cannot move queue '%s' in vhost '%s': %s", p.queue.Name, p.queue.VHost, fmt.Sprintf(format, args...))
+}
+
+// replicaCount returns the number of replicas that a group is meant to have. add_member can raise it above the group's size.
+func replicaCount(g meta.GroupInfo) int { return max(g.Size, len(g.Target)) }
+
+func (a *Admin) alive(ids []string) (count int) {
+	for _, id := range ids {
+		if a.Nodes.Alive(id) {
+			count++
+		}
+	}
+	return count
+}
+
+func (a *Admin) checkLeader(p *proposal, n meta.Node) error {
+	switch {
+	case !a.Nodes.Alive(n.ID):
+		return p.refuse("node %s is down; start it, or choose another node", n.Name)
+	case n.Retiring:
+		return p.refuse("node %s is being removed; choose another node", n.Name)
+	case n.Drained:
+		return p.refuse("node %s is drained; revive it, or choose another node", n.Name)
+	case a.Nodes.CannotLead(n.ID):
+		return p.refuse("node %s has a disk alarm or a stalled disk; repair it, or choose another node", n.Name)
+	}
+	return nil
+}
+
+// checkCount refuses a target group with fewer replicas than the queue has, unless an operator has requested that count.
+func (p *proposal) checkCount(requested int) error {
+	had, gets := replicaCount(p.from), replicaCount(p.to)
+	needed := min(len(p.from.Replicas), gets) // in a small cluster, both groups have fewer replicas than their size
+	if requested > had {
+		needed = requested
+	}
+	switch {
+	case requested > 0 && gets != requested:
+		return p.refuse("queue group %d has a replica count of %d, not %d", p.to.ID, gets, requested)
+	case requested == 0 && gets < had:
+		return p.refuse("queue group %d would lower its replica count from %d to %d; pass --replicas %d to accept that", p.to.ID, had, gets, gets)
+	case len(p.to.Replicas) < needed:
+		return p.refuse("it needs %d replicas, but the target group would have %d; start or add nodes, and try again", needed, len(p.to.Replicas))
+	}
+	return nil
+}
+
+// checkGroups refuses a move that the two groups could not carry out now.
+func (a *Admin) checkGroups(ctx context.Context, p *proposal) error {
+	m := p.queue.Move()
+	switch {
+	case m.Active && m.To != p.to.ID:
+		return p.refuse("it is already moving to queue group %d; wait for that move, or cancel it", m.To)
+	case m.Active, p.to.ID == p.from.ID:
+		return nil
+	}
+	for _, g := range []meta.GroupInfo{p.from, p.to} {
+		if running := a.alive(g.Replicas); running <= len(g.Replicas)/2 {
+			return p.refuse("queue group %d has no majority, with %d of %d replicas running; start its nodes", g.ID, running, len(g.Replicas))
+		}
+	}
+	return a.checkSpace(ctx, p)
+}
+
+// checkSpace includes the nodes that already have the queue, because they store it twice until the move has ended.
+func (a *Admin) checkSpace(ctx context.Context, p *proposal) error {
+	size, ok := a.Space.QueueBytes(ctx, p.queue.ID)
+	if !ok {
+		return p.refuse("its size is unknown, because the leader of queue group %d does not respond; try again", p.from.ID)
+	}
+	spare := a.Space.SpareBytes(ctx)
+	for _, id := range slices.Concat(p.to.Replicas, p.to.Target) {
+		name, needed := p.node(id).Name, size+p.incomingBytes(id)
+		switch has, known := spare[name]; {
+		case !known:
+			return p.refuse("the free disk space of node %s, which has a replica of the target group, is unknown; "+
+				"start that node, or choose another one", name)
+		case has == 0 || has < needed:
+			return p.refuse("node %s needs %d bytes of disk space, but has %d above its disk_free_limit; free disk space, or choose another node",
+				name, needed, has)
+		}
+	}
+	return nil
+}
+
+// incomingBytes returns what the active moves have yet to copy to a node.
+func (p *proposal) incomingBytes(id string) (bytes uint64) {
+	for _, q := range p.moving {
+		m := q.Move()
+		if g, _ := p.group(m.To); g.Hosts(id) {
+			bytes += m.Total - min(m.Copied, m.Total)
+		}
+	}
+	return bytes
+}
