@@ -19,9 +19,12 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/standbyapi"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // backupAPI serves backups.
@@ -53,6 +56,8 @@ const (
 	backupPath = "/api/warren/backup"
 	// backupStall is the timeout for each write of a backup. Without it, a stalled client would keep the cluster from freeing disk space.
 	backupStall = 2 * time.Minute
+	// backupMoveWait is how long a backup waits for a moving queue. It exceeds the time for which a move may hold a queue.
+	backupMoveWait = 15 * time.Second
 )
 
 // backupScope limits a backup's messages to one virtual host or queue. An empty field means no limit.
@@ -146,7 +151,7 @@ func (s *backupAPI) getBackup(w http.ResponseWriter, r *http.Request, _ api.Para
 	}
 	out := backupResponse{w, http.NewResponseController(w)}
 	out.setDeadline(time.Time{})
-	b, err := s.startBackup(r.Context(), scope)
+	b, err := s.startBesideMoves(r.Context(), scope)
 	out.setDeadline(time.Now().Add(backupStall))
 	if err != nil {
 		return err
@@ -173,6 +178,17 @@ type startedBackup struct {
 	progress backupProgress
 
 	recoveryPoint time.Time // set for a backup of unreplicated messages
+}
+
+// startBesideMoves repeats startBackup while a queue is between two groups.
+func (s *backupAPI) startBesideMoves(ctx context.Context, scope backupScope) (*startedBackup, error) {
+	retry := backoff.Exponential{First: 20 * time.Millisecond, Limit: time.Second}
+	for began := time.Now(); ; {
+		b, err := s.startBackup(ctx, scope)
+		if !errors.Is(err, queue.ErrInTransit) || time.Since(began) >= backupMoveWait || !wait.Sleep(ctx, retry.Next()) {
+			return b, err
+		}
+	}
 }
 
 // startBackup captures the queues and the definitions.

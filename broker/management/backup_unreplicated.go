@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/standby"
 )
@@ -38,6 +39,8 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 	switch {
 	case errors.Is(err, standby.ErrConflict), errors.Is(err, standby.ErrInvalid):
 		return nil, api.NewError(http.StatusConflict, "conflict", err.Error())
+	case errors.Is(err, queue.ErrInTransit):
+		return nil, err
 	case err != nil:
 		return nil, api.NewError(http.StatusServiceUnavailable, "service_unavailable", err.Error())
 	case b.recoveryPoint.IsZero():

@@ -18,10 +18,14 @@
 //
 // Service.Capture pauses nothing, so queues are copied at different instants. Coordinators on older releases always work that way.
 //
+// A group does not serve a queue that is held for a move, has left or has not arrived yet. Service.Cut then starts again, and
+// Service.Capture fails.
+//
 // After the cut, a capture needs neither a leader nor a majority. The capture fails if its source replica stops.
 package capture
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,6 +93,7 @@ type Capture struct {
 	cancel     context.CancelFunc
 	needsSteps bool                        // whether replicas must support the steps of Service.Cut; older releases lack them
 	copied     map[queue.ID]queue.Position // see SkipCopied
+	groups     map[queue.ID]uint64         // where each queue was captured; it may have moved since
 
 	mu              sync.Mutex // guards the fields below until Service.Capture returns
 	sources         map[uint64]source
@@ -97,12 +102,13 @@ type Capture struct {
 }
 
 // Capture copies replicated queues, possibly at different instants. The result reflects everything confirmed before the call. It is usable
-// until ctx ends. Errors wrap leader.ErrUnavailable.
+// until ctx ends. Errors wrap leader.ErrUnavailable. After one that also wraps queue.ErrInTransit, try again with current definitions.
 func (s *Service) Capture(ctx context.Context, queues []*topology.Queue) (*Capture, error) {
 	if err := s.takeSlot(); err != nil {
 		return nil, err
 	}
 	ctx, c := s.newCapture(ctx)
+	c.noteGroups(queues)
 	groups := byGroup(queues)
 	err := inEach(groups, func(id uint64) error { return c.start(ctx, id, idsOf(groups[id])) })
 	if err == nil {
@@ -113,6 +119,13 @@ func (s *Service) Capture(ctx context.Context, queues []*topology.Queue) (*Captu
 		return nil, unavailable{err}
 	}
 	return c, nil
+}
+
+func (c *Capture) noteGroups(queues []*topology.Queue) {
+	c.groups = make(map[queue.ID]uint64, len(queues))
+	for _, q := range queues {
+		c.groups[q.ID] = q.Group
+	}
 }
 
 func (s *Service) takeSlot() error {
@@ -233,7 +246,11 @@ func (c *Capture) Size() (messages, bytes uint64) { return c.messages, c.bytes }
 // Read emits a backup section for each queue, ordered by group. The section is empty if the queue was declared after the capture began.
 // Read may be called only once.
 func (c *Capture) Read(queues []*topology.Queue, emit func(backup.Record) error) error {
-	groups := byGroup(queues)
+	groups := make(map[uint64][]*topology.Queue)
+	for _, q := range queues {
+		id := cmp.Or(c.groups[q.ID], q.Group)
+		groups[id] = append(groups[id], q)
+	}
 	for _, id := range slices.Sorted(maps.Keys(groups)) {
 		if err := c.readGroup(id, groups[id], emit); err != nil {
 			return err

@@ -22,7 +22,7 @@ const (
 	// shortPause limits how long leaders pause during the first shortAttempts attempts at a cut. Later attempts use group.MaxPause.
 	shortPause    = time.Second
 	shortAttempts = 3
-	// maxAttempts limits the number of attempts per cut. An attempt that fails with errDeletedQueue does not count.
+	// maxAttempts limits the number of attempts per cut. An attempt that fails with errDeletedQueue or errMoving does not count.
 	maxAttempts = 6
 	// retryPeriod is the time limit for retrying a cut. Cuts fail while a deleted queue still has pending dead letters. That can last for
 	// 30 s, so retryPeriod must be longer.
@@ -79,7 +79,7 @@ func (k *cutter) run(ctx context.Context) (*Capture, error) {
 			return a.capture, nil
 		}
 		a.capture.release()
-		if !errors.Is(err, errDeletedQueue) {
+		if !errors.Is(err, errDeletedQueue) && !errors.Is(err, errMoving) {
 			failures++
 		}
 		switch {
@@ -197,6 +197,7 @@ func (a *attempt) cut(ctx context.Context) error {
 		return err
 	}
 	c := a.capture
+	c.noteGroups(queues)
 	for id, size := range sizes {
 		c.messages += size.Messages
 		c.bytes += size.Bytes

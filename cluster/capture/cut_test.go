@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -22,6 +24,7 @@ type scriptedNode struct {
 	olderReplica, olderLeader bool
 	paused                    replies // each group's state once proposals are paused
 	failedCuts                int     // number of times that the cut step of group 1 will fail
+	moving                    bool    // whether those steps fail because a queue is moving
 }
 
 func (n *scriptedNode) Capture(stream pb.Backup_CaptureServer) error {
@@ -34,7 +37,9 @@ func (n *scriptedNode) Capture(stream pb.Backup_CaptureServer) error {
 		case kind == pb.BackupStep_PAUSE_PROPOSALS:
 			reply.Prepared, reply.Decided, reply.DeadLettering = state.GetPrepared(), state.GetDecided(), state.GetDeadLettering()
 		case kind == pb.BackupStep_CUT && start.Group == 1 && n.failedCuts > 0:
-			n.failedCuts--
+			if n.failedCuts--; n.moving {
+				return status.Error(codes.NotFound, errMoving.Error())
+			}
 			return errors.New("changed")
 		}
 	}
@@ -53,6 +58,8 @@ func TestBackupSnapshotSucceedsOnlyIfItsConsistencyIsVerified(t *testing.T) {
 		"an unavailable primary":          {&scriptedNode{paused: replies{1: {Prepared: []*pb.BackupTransaction{{Primary: 3}}}}}, errNoRunningReplica},
 		"dead letters of a deleted queue": {&scriptedNode{paused: replies{2: {DeadLettering: []uint64{9}}}}, errDeletedQueue},
 		"pauses that end early":           {&scriptedNode{failedCuts: maxAttempts - 1}, nil},
+		"a queue that is held":            {&scriptedNode{failedCuts: 2 * maxAttempts, moving: true}, nil},
+		"a move that does not end":        {&scriptedNode{failedCuts: 1000, moving: true}, queue.ErrInTransit},
 		"an idle older leader":            {&scriptedNode{olderLeader: true}, nil},
 		"a busy older leader":             {&scriptedNode{olderLeader: true, failedCuts: maxAttempts}, errOlderLeader},
 		"an older replica":                {&scriptedNode{olderReplica: true}, errNoSteps},

@@ -28,6 +28,8 @@ var (
 	errDiskAlarm = errors.New("a disk alarm was raised, and the backup was keeping disk space from being freed; " +
 		"add disk space, or back up when the backlog is smaller")
 
+	errMoving = fmt.Errorf("%w; run the backup again when the move has ended", queue.ErrInTransit)
+
 	errIncomplete         = errors.New("its replica lacks data or disk space")
 	errNoRunningReplica   = errors.New("none of its replicas is on a running node")
 	errNoBackups          = errors.New("its version of Warren does not support backups; finish the upgrade first")
@@ -40,6 +42,7 @@ type localSource struct {
 	service *Service
 	group   *group.Group
 	capture *group.Capture
+	queues  []queue.ID // the queues that cut copies
 	// ctx ends when the capture stops protecting the log from compaction. context.Cause gives the reason.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -70,7 +73,7 @@ func (s *Service) startLocal(ctx context.Context, id uint64, queues []queue.ID, 
 	if err := g.AwaitTransactions(step); err != nil {
 		return nil, fmt.Errorf("wait for the outcome of a transaction: %w", err)
 	}
-	src := &localSource{service: s, group: g, capture: g.StartCapture(queues), ended: make(chan struct{})}
+	src := &localSource{service: s, group: g, capture: g.StartCapture(queues), queues: queues, ended: make(chan struct{})}
 	src.ctx, src.cancel = context.WithCancelCause(ctx)
 	go src.holdUntilEnd(s.cfg.DiskAlarm())
 	return src, nil
@@ -144,11 +147,26 @@ func (src *localSource) cut() (messages, bytes uint64, err error) {
 		src.copies, err = src.capture.Cut()
 		src.cutAt = time.Now()
 	}
+	if err == nil {
+		err = src.checkServed(src.queues)
+	}
 	if src.ctx.Err() != nil { // an ended capture no longer records dead letters, so the copies may be incomplete
 		return 0, 0, context.Cause(src.ctx)
 	}
 	messages, bytes = src.size()
 	return messages, bytes, err
+}
+
+// checkServed fails if a move has kept one of the queues out of the copies. Such a queue would otherwise be backed up as empty.
+func (src *localSource) checkServed(queues []queue.ID) (err error) {
+	src.group.Locked(func(s *queue.State) {
+		for _, id := range queues {
+			if _, moved := s.Relocation(id); moved && src.copies[id] == nil {
+				err = errMoving
+			}
+		}
+	})
+	return err
 }
 
 func (src *localSource) size() (messages, bytes uint64) {
@@ -197,11 +215,15 @@ func (src *localSource) step(request *pb.BackupCaptureRequest) (*pb.BackupCaptur
 	src.pausedFor.Store(step.Backup)
 	cutting := step.Kind == pb.BackupStep_CUT
 	if cutting {
-		copies, err := src.capture.Copy(convert[queue.ID](request.Queues))
+		queues := convert[queue.ID](request.Queues)
+		copies, err := src.capture.Copy(queues)
 		if err != nil {
 			return nil, err
 		}
 		src.copies, src.cutAt = copies, time.Now()
+		if err := src.checkServed(queues); err != nil {
+			return nil, err
+		}
 	}
 	barrier, err := src.service.catchUp(ctx, src.group, step)
 	if err != nil {

@@ -99,6 +99,8 @@ func fromStatus(err error) error {
 		return errNoLeader
 	case s.Code() == codes.FailedPrecondition && codeOf(s) == errcode.ReplicaIncomplete:
 		return errIncomplete
+	case s.Code() == codes.NotFound:
+		return errMoving
 	case s.Code() == codes.Unavailable:
 		return fmt.Errorf("it is unreachable: %s", s.Message())
 	default:
@@ -189,6 +191,8 @@ func (s server) Capture(stream pb.Backup_CaptureServer) error {
 	switch {
 	case errors.Is(err, errNoLeader):
 		return status.Error(codes.Aborted, err.Error())
+	case errors.Is(err, errMoving):
+		return status.Error(codes.NotFound, err.Error())
 	case errors.Is(err, errIncomplete):
 		return incompleteStatus(errIncomplete.Error()) // nodes before 0.5.0 compare this text
 	}
