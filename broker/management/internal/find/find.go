@@ -93,7 +93,7 @@ func (a *API) find(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	}
 
 	// The records are read last, so that they have every message that left a queue before the search reached it.
-	queues := &queueSearch{peers: a.cfg.Peers, query: q, queues: scope.queues()}
+	queues := &queueSearch{peers: a.cfg.Peers, view: a.cfg.Defs.View, query: q, queues: scope.queues()}
 	queueCtx, cancel := leavingTime(ctx, recordTime)
 	defer cancel()
 	queues.run(queueCtx)

@@ -1,6 +1,7 @@
 package find
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -35,6 +36,7 @@ type searchedQueue struct {
 // the search survives a change of leader, and the nodes keep nothing between rounds.
 type queueSearch struct {
 	peers    nodequery.Client
+	view     func(func(*topology.Topology))
 	query    removal.Query
 	queues   []*searchedQueue
 	found    int
@@ -58,7 +60,17 @@ func (s *queueSearch) run(ctx context.Context) {
 		}
 		retries++
 		wait.Sleep(ctx, retryDelay)
+		s.followMoves(open)
 	}
+}
+
+// followMoves looks up the groups of queues again. A cursor stays valid in another group.
+func (s *queueSearch) followMoves(open map[queue.ID]*searchedQueue) {
+	s.view(func(t *topology.Topology) {
+		for id, q := range open {
+			q.Queue = cmp.Or(t.QueueByID(id), q.Queue)
+		}
+	})
 }
 
 func (s *queueSearch) unfinished() map[queue.ID]*searchedQueue {

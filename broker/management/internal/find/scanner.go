@@ -163,12 +163,12 @@ func (r *scanRound) run(ctx context.Context, open []*queueScan) {
 func (r *scanRound) takeTurn(ctx context.Context, q *queueScan) (finished bool) {
 	defer q.search.Release() // otherwise each stream of the request would keep a decompressed sub-batch
 	for range turnPages {
-		err := q.search.Step(ctx)
+		err := q.search.Engine.Explain(q.search.Queue, q.search.Step(ctx))
 		switch {
 		case errors.Is(err, leader.ErrNoQueue): // the queue was just declared or deleted, so it has no messages
 			q.search.Cursor = leader.SearchCursor{Part: leader.SearchDone}
 		case err != nil && ctx.Err() != nil: // the next round continues at the cursor
-		case errors.Is(err, leader.ErrNotLeading), errors.Is(err, leader.ErrUnavailable):
+		case errors.Is(err, leader.ErrNotLeading), errors.Is(err, leader.ErrUnavailable), errors.Is(err, leader.ErrRelocated):
 			q.led = false
 		case err != nil:
 			q.result.Failure = err.Error()
