@@ -30,6 +30,7 @@ var preserved = []struct {
 }{
 	{round.ErrDiverged, codes.DataLoss},
 	{round.ErrMalformed, codes.OutOfRange},
+	{queue.ErrInTransit, codes.NotFound},
 	{leader.ErrFrozen, codes.AlreadyExists},
 	{leader.ErrUnavailable, codes.Unavailable},
 	{leader.ErrNotLeading, codes.FailedPrecondition},

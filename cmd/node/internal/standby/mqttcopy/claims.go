@@ -65,7 +65,12 @@ func (claimChanges) Close() {}
 
 func listClaims(log Log) (response []byte) {
 	var commands []queue.MirrorClaims
-	log.Locked(func(s *queue.State) { commands = s.OpenClaims() })
+	log.Locked(func(s *queue.State) {
+		commands = slices.DeleteFunc(s.OpenClaims(), func(c queue.MirrorClaims) bool {
+			r, _ := s.Relocation(c.Queue)
+			return !r.Phase.Serves() // the copy of a canceled move has outdated claims
+		})
+	})
 	for _, c := range commands {
 		response = varint.AppendString(response, string(queue.EncodeCommands(c)))
 	}

@@ -14,11 +14,13 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -26,6 +28,8 @@ const (
 	maxRequests = 8
 	// sessionLife is how long an unused session is kept.
 	sessionLife = 30 * time.Second
+	// moveWait is how long a round waits for a moving queue. It exceeds the time for which a move may hold a queue.
+	moveWait = 7 * time.Second
 )
 
 // Config holds the dependencies of a Source. Only Memory may be nil.
@@ -96,14 +100,30 @@ func (s *Source) Serve(ctx context.Context, body io.Reader, response standby.Res
 		s.logBreak(session.respondEmpty(response, round.Header{Resend: !request.ReportOnly}))
 		return nil
 	}
-	r := &snapshot{cfg: &s.cfg, request: request, pair: p, header: round.Header{At: at}}
-	defer r.close()
-	if err := r.take(ctx, session.positions); err != nil {
+	r, err := takeBesideMoves(ctx, snapshot{cfg: &s.cfg, request: request, pair: p, header: round.Header{At: at}}, session.positions)
+	if err != nil {
 		return err
 	}
+	defer r.close()
 	session.prune(r.export.Queues)
 	s.logBreak(r.send(ctx, &session.out, response))
 	return nil
+}
+
+// takeBesideMoves starts over while a queue is between two groups. The standby sees an error only if that lasts.
+func takeBesideMoves(ctx context.Context, empty snapshot, positions map[queue.ID]queue.Position) (*snapshot, error) {
+	retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: 250 * time.Millisecond}
+	for began := time.Now(); ; {
+		r := empty
+		err := r.take(ctx, positions)
+		if err == nil {
+			return &r, nil
+		}
+		r.close()
+		if !errors.Is(err, queue.ErrInTransit) || time.Since(began) >= moveWait || !wait.Sleep(ctx, retry.Next()) {
+			return nil, err
+		}
+	}
 }
 
 // logBreak logs a response that could not be written. The standby sees that it is cut off, and reports that in its next request.
