@@ -51,14 +51,16 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 		if err := copied.AwaitFrozen(ctx, leaders.Status, groups); err != nil {
 			return nil, time.Time{}, err
 		}
-		if err := copied.LimitToSharedHistory(ctx, leaders.PositionsAt, groups); err != nil {
-			return nil, time.Time{}, err
-		}
-		origin := copied.Origin(b.recoveryEpochs())
-		c, err := b.captures.Capture(ctx, queues)
+		epochs := b.recoveryEpochs()
+		c, err := b.captures.Capture(ctx, queues) // first, because a queue that a frozen group serves can no longer move
 		if err != nil {
 			return nil, time.Time{}, err
 		}
+		if err := copied.LimitIfDiverged(ctx, leaders, groups, b.queueGroupIDs()); err != nil {
+			c.Close()
+			return nil, time.Time{}, err
+		}
+		origin := copied.Origin(epochs)
 		s, err := store.Current(ctx)
 		if err == nil && (!s.SameFencing(&copied.Fenced) || origin != copied.Origin(b.recoveryEpochs())) {
 			err = standby.Conflict("this cluster has changed while the backup began; check standby_status, and try again")
@@ -75,7 +77,29 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 // positionsHandler returns the handler of standby.CallPositions.
 func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Context, io.Reader, standby.Response) error {
 	m := b.cluster.Meta
-	return unreplicated.Server{Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs}.Serve
+	return unreplicated.Server{Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves}.Serve
+}
+
+// endedMoves returns the number of ended moves of each queue that has any, after a read barrier.
+func (b *builder) endedMoves(ctx context.Context) (map[queue.ID]uint64, error) {
+	if err := b.cluster.Meta.Current(ctx); err != nil {
+		return nil, err
+	}
+	ended, groups := make(map[queue.ID]uint64), b.queueGroupIDs()
+	b.cluster.Meta.View(func(t *topology.Topology) {
+		for _, group := range groups {
+			for _, q := range t.QueuesIn(group) {
+				m := q.Move()
+				if m.Active {
+					m.Number--
+				}
+				if m.Number > 0 {
+					ended[q.ID] = m.Number
+				}
+			}
+		}
+	})
+	return ended, nil
 }
 
 // failbackHandler returns the handler of standby.CallFailback.

@@ -129,11 +129,15 @@ func (l *local) promoted(ctx context.Context, group uint64) (list []round.QueueP
 		return nil, err
 	}
 	r.Locked(func(s *queue.State) {
-		s.Each(func(q *queue.Queue) {
+		add := func(id queue.ID, q *queue.Queue) {
 			if p, ok := q.PromotedPosition(); ok {
-				list = append(list, round.QueuePosition{Queue: q.ID(), Position: p})
+				list = append(list, round.QueuePosition{Queue: id, Position: p})
 			}
-		})
+		}
+		s.Each(func(q *queue.Queue) { add(q.ID(), q) })
+		for _, id := range s.InTransit() {
+			add(id, s.Queue(queue.CopyID(id)))
+		}
 	})
 	slices.SortFunc(list, func(a, b round.QueuePosition) int { return cmp.Compare(a.Queue, b.Queue) })
 	return list, nil

@@ -3,6 +3,7 @@ package unreplicated
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
@@ -12,6 +13,21 @@ import (
 
 // PositionsAtFunc is round.Groups.PositionsAt.
 type PositionsAtFunc func(ctx context.Context, group uint64, copied lineage.Point) ([]round.QueuePosition, error)
+
+// LimitIfDiverged calls LimitToSharedHistory, unless the existing groups have all history that was copied. In that case the call could only
+// add duplicates, because the messages of a queue that has moved since look like new ones.
+func (c *Copied) LimitIfDiverged(ctx context.Context, leaders round.Groups, groups, existing []uint64) error {
+	intact := func(group uint64) bool {
+		_, cut, err := inspect(ctx, leaders, group, c.history[group])
+		return err == nil && !cut.OtherHistory // a group that is down may have lost history too
+	}
+	for group := range c.history {
+		if group != 0 && (!slices.Contains(existing, group) || !intact(group)) {
+			return c.LimitToSharedHistory(ctx, leaders.PositionsAt, groups)
+		}
+	}
+	return nil
+}
 
 // LimitToSharedHistory lowers the positions of the queues in the given groups, which must be frozen. If this cluster was started from an
 // earlier copy of its disks, it has used numbers again that the new primary has for other messages. Otherwise nothing changes.

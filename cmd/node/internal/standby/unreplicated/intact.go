@@ -41,7 +41,7 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 	delete(epochs, 0)
 	lostRetained := uint64(0)
 	for group := range epochs {
-		status, cut, err := s.inspect(ctx, group, c.History[group])
+		status, cut, err := inspect(ctx, s.Groups, group, c.History[group])
 		if err != nil {
 			return false, fmt.Errorf("compare the history of queue group %d with the standby's copy: %w", group, err)
 		}
@@ -54,8 +54,8 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 }
 
 // inspect takes the first two steps of a round, which sends nothing.
-func (s Server) inspect(ctx context.Context, group uint64, copied lineage.Point) (round.GroupStatus, round.Cut, error) {
-	capture, err := s.Groups.Start(ctx, group, math.MaxUint64) // no queue has changed after that index
+func inspect(ctx context.Context, groups Groups, group uint64, copied lineage.Point) (round.GroupStatus, round.Cut, error) {
+	capture, err := groups.Start(ctx, group, math.MaxUint64) // no queue has changed after that index
 	if err != nil {
 		return round.GroupStatus{}, round.Cut{}, err
 	}

@@ -7,8 +7,10 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -21,9 +23,12 @@ import (
 const (
 	maxPositions    = 1 << 24
 	maxHistoryBytes = 4 << 20
+	maxReadings     = 10
 
 	fullBackup = "take a full backup instead, which cannot be appended to queues that are in use"
 )
+
+var errMoving = errors.New("queues keep moving between the new primary's queue groups; try again when the moves have ended")
 
 // request names the promotion that fenced the caller.
 type request struct {
@@ -77,6 +82,8 @@ type Server struct {
 	Meta   Meta
 	// RecoveryEpochs returns a new map with the number of forced recoveries of each queue group, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
+	// Moves returns the number of ended moves of each queue that has any, after a read barrier.
+	Moves func(context.Context) (map[queue.ID]uint64, error)
 }
 
 // Serve handles one call, as standby.Link describes.
@@ -130,15 +137,13 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 	if err != nil || !ok {
 		return nil, pair.Promotion{}, err
 	}
-	for group := range s.RecoveryEpochs() {
-		found, err := s.Groups.PromotedPositions(ctx, group)
-		if err != nil {
-			return nil, pair.Promotion{}, fmt.Errorf("read the positions of queue group %d: %w", group, err)
-		}
-		for _, q := range found {
-			if id := int64(q.Queue) - shift; id > 0 { // a lower ID belongs to a queue from before the copy
-				positions = append(positions, position{queue.ID(id), q.Next, q.Scheduled, q.DeadLetter})
-			}
+	found, err := s.promotedPositions(ctx)
+	if err != nil {
+		return nil, pair.Promotion{}, err
+	}
+	for _, q := range found {
+		if id := int64(q.Queue) - shift; id > 0 { // a lower ID belongs to a queue from before the copy
+			positions = append(positions, position{queue.ID(id), q.Next, q.Scheduled, q.DeadLetter})
 		}
 	}
 	p, err = s.Store.Current(ctx)
@@ -146,6 +151,29 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 		return nil, pair.Promotion{}, err
 	}
 	return positions, promotion, nil
+}
+
+// promotedPositions reads all groups until no move ends meanwhile. It could otherwise miss a queue in both of its groups, and two passes
+// of a fail-back would then read different messages. A moving queue may be listed twice.
+func (s Server) promotedPositions(ctx context.Context) ([]round.QueuePosition, error) {
+	for range maxReadings {
+		before, err := s.Moves(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var all []round.QueuePosition
+		for group := range s.RecoveryEpochs() {
+			found, err := s.Groups.PromotedPositions(ctx, group)
+			if err != nil {
+				return nil, fmt.Errorf("read the positions of queue group %d: %w", group, err)
+			}
+			all = append(all, found...)
+		}
+		if after, err := s.Moves(ctx); err != nil || maps.Equal(before, after) {
+			return all, err
+		}
+	}
+	return nil, errMoving
 }
 
 // Copied describes what the standby had received.
@@ -162,7 +190,7 @@ type Copied struct {
 }
 
 // Ask returns the positions that the new primary reports for the given queues of this fenced cluster. It serves both backup --unreplicated
-// and failback, which must then call AwaitFrozen and LimitToSharedHistory.
+// and failback, which must then call AwaitFrozen and LimitIfDiverged.
 func Ask(ctx context.Context, store Store, caller standby.Caller, queues []queue.ID) (Copied, error) {
 	p, err := store.Current(ctx)
 	if err != nil {

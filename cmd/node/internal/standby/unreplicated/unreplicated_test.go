@@ -32,6 +32,8 @@ type world struct {
 	fenced, primary store
 	groupErr        error
 	lostBytes       int
+	moves           uint64 // the ended moves of the primary's queue 11
+	pendingMoves    int    // each hides queue 11 from one reading of the positions
 
 	// The state of the primary.
 	epochs    map[uint64]uint64
@@ -50,6 +52,10 @@ func newWorld() *world {
 }
 
 func (w *world) PromotedPositions(_ context.Context, group uint64) ([]round.QueuePosition, error) {
+	if group == 1 && w.pendingMoves > 0 {
+		w.moves, w.pendingMoves = w.moves+1, w.pendingMoves-1
+		return nil, nil
+	}
 	return []round.QueuePosition{
 		{Queue: queue.ID(group), Position: queue.Position{Next: 99}},
 		{Queue: queue.ID(10 + group), Position: queue.Position{Next: group, Scheduled: 7, DeadLetter: 8}},
@@ -59,6 +65,7 @@ func (w *world) PromotedPositions(_ context.Context, group uint64) ([]round.Queu
 func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte) (io.ReadCloser, error) {
 	var out response
 	server := Server{Store: &w.primary, Groups: w, Meta: w, RecoveryEpochs: func() map[uint64]uint64 { return maps.Clone(w.epochs) }}
+	server.Moves = func(context.Context) (map[queue.ID]uint64, error) { return map[queue.ID]uint64{11: w.moves}, nil }
 	if err := server.Serve(ctx, bytes.NewReader(request), &out); err != nil {
 		return nil, err
 	}
@@ -74,6 +81,18 @@ func TestPositionsHaveTheFencedClustersIDs(t *testing.T) {
 	}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestPositionsIncludeAQueueThatMovesWhileTheyAreRead(t *testing.T) {
+	w := newWorld()
+	w.pendingMoves = maxReadings - 1
+	if got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1}); err != nil || len(got.Positions) != 1 {
+		t.Errorf("got %+v, %v; want the position of queue 1", got.Positions, err)
+	}
+	w.pendingMoves = maxReadings
+	if _, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1}); !errors.Is(err, errMoving) {
+		t.Errorf("got %v, want %v", err, errMoving)
 	}
 }
 
