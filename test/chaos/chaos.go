@@ -114,6 +114,9 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 		return nil, fmt.Errorf("the campaign in %s did not finish: %w", child.Out, err)
 	}
 	report, err := Judge(child.Out)
+	if err == nil && report.Passed && report.Moves.Completed == 0 && len(cfg.Workloads) == 0 && cfg.Duration >= time.Minute {
+		err = fmt.Errorf("the campaign in %s has not moved a queue: %s", child.Out, report.Moves)
+	}
 	if err != nil || !report.Passed || cfg.Out != "" {
 		return report, err
 	}

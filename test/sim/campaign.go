@@ -204,6 +204,9 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	if streams := history.MeasureStreams(events); streams.Reads > 0 {
 		summary += fmt.Sprintf(", streams: %s", streams)
 	}
+	if c.moves = history.MeasureMoves(events); c.moves.Requested > 0 {
+		summary += fmt.Sprintf(", moves: %s", c.moves)
+	}
 	if c.traces != nil {
 		summary += ", " + k.checkTraces()
 	}

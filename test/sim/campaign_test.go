@@ -49,9 +49,23 @@ func TestFeatureCampaigns(t *testing.T) {
 
 func TestSeamCampaigns(t *testing.T) {
 	count := countTiering(t, 8)
+	var mu sync.Mutex
+	var moves history.MoveStats
+	ran := 0
+	t.Cleanup(func() { // runs after the parallel subtests
+		t.Logf("moves: %s", moves)
+		if ran >= 4 && moves.Completed == 0 {
+			t.Errorf("%d campaigns have not moved a queue", ran)
+		}
+	})
 	runSeeds(t, *seamCampaigns, func(t testing.TB, seed uint64, trace bool) {
 		streams := *streamsEvery > 0 && seed%*streamsEvery == 0
-		count(SeamCampaign(t, seed, SeamOptions{Fault: *onlyFault, Streams: streams, Tiering: isTiered(seed)}, trace))
+		moved, tiering := SeamCampaign(t, seed, SeamOptions{Fault: *onlyFault, Streams: streams, Tiering: isTiered(seed)}, trace)
+		count(tiering)
+		mu.Lock()
+		defer mu.Unlock()
+		ran++
+		moves.Add(moved)
 	})
 }
 

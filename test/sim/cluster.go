@@ -54,7 +54,8 @@ type Cluster struct {
 	running sync.WaitGroup // processes that have been started
 	limits  group.SnapshotLimits
 
-	diskWasFull atomic.Bool // whether any machine's disk has been full
+	diskWasFull atomic.Bool       // whether any machine's disk has been full
+	moves       history.MoveStats // set when a campaign ends
 
 	protocols          []string      // enabled protocols, using the names in test/chaos/workload; AMQP is always enabled
 	serveHTTP          bool          // if true, the nodes serve the HTTP API

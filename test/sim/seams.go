@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -27,7 +28,7 @@ type SeamOptions struct {
 
 // SeamCampaign runs one round of the feature interaction ("seam") workload, with faults generated from seed. It must be called in a
 // synctest bubble. Every eighth seed uses five nodes.
-func SeamCampaign(tb testing.TB, seed uint64, o SeamOptions, trace bool) TieringStats {
+func SeamCampaign(tb testing.TB, seed uint64, o SeamOptions, trace bool) (history.MoveStats, TieringStats) {
 	machines := 3
 	if seed%8 == 0 {
 		machines = 5
@@ -35,7 +36,7 @@ func SeamCampaign(tb testing.TB, seed uint64, o SeamOptions, trace bool) Tiering
 	c := NewCluster(tb, seed, machines)
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(seed, 3))
-	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams, workload.Health}, true, scheduleStallTimeout
+	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams, workload.Health, workload.Moves}, true, scheduleStallTimeout
 	if o.Tiering {
 		c.objects = newObjectStore(seed)
 	}
@@ -65,7 +66,7 @@ func SeamCampaign(tb testing.TB, seed uint64, o SeamOptions, trace bool) Tiering
 		tb.Fatal(err)
 	}
 	c.runCampaign(seed, episodes, trace)
-	return c.objects.Stats()
+	return c.moves, c.objects.Stats()
 }
 
 // startSeams starts a round of the feature interaction ("seam") workload, if the campaign includes that workload.

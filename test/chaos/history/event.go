@@ -78,6 +78,8 @@ const (
 	Resuming Type = "resuming"
 	// Note carries a human-readable remark in Detail. The checks ignore it.
 	Note Type = "note"
+	// QueueMove is a request to move Queue to another node. Name is its moves.Outcome. The checks ignore it.
+	QueueMove Type = "queue-move"
 	// FaultSkipped names in Detail a kind of fault that the campaign cannot inject, and the reason.
 	FaultSkipped Type = "fault-skipped"
 	// Heal is recorded when the cause of a fault is removed.

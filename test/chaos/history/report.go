@@ -24,6 +24,7 @@ type Report struct {
 	Operations int           `json:"metadata_operations"`
 	Seams      SeamStats     `json:"seams"`
 	Streams    StreamStats   `json:"streams"`
+	Moves      MoveStats     `json:"moves"`
 	Progress   ProgressStats `json:"lasting_faults"`
 	Kinds      []FaultStats  `json:"fault_kinds"`
 	Skipped    []string      `json:"skipped_faults,omitempty"`
@@ -33,6 +34,7 @@ type Report struct {
 // Judge checks and measures a history.
 func Judge(events []Event) *Report {
 	r := &Report{Seams: MeasureSeams(events), Streams: MeasureStreams(events), Progress: MeasureProgress(events), Kinds: measureFaults(events), Violations: Check(events)}
+	r.Moves = MeasureMoves(events)
 	r.Passed = len(r.Violations) == 0
 	counts := map[Type]int{}
 	for _, e := range events {
@@ -73,6 +75,9 @@ func (r *Report) String() string {
 	}
 	if r.Streams.Reads > 0 {
 		fmt.Fprintf(&b, "Streams workload: %s\n\n", r.Streams)
+	}
+	if r.Moves.Requested > 0 {
+		fmt.Fprintf(&b, "Moves of queues: %s\n\n", r.Moves)
 	}
 	b.WriteString("Longest gaps in seconds. Targets are in parentheses and do not affect the result.\n")
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

@@ -134,6 +134,7 @@ func (c *Campaign) cycle(ctx context.Context, fault func(), promote func() (prom
 	if err := c.Recover(); err != nil {
 		return err
 	}
+	defer c.h.moveQueues(ctx, c.t.vhost, c.Logf, c.Primary, c.Standby)()
 	load, stop := context.WithCancel(ctx)
 	clients := &clients{site: c.Primary, t: c.t, h: &c.h, seeds: c.Random, period: c.PublishPeriod}
 	var faults sync.WaitGroup
@@ -214,6 +215,7 @@ func (c *Campaign) Finish(ctx context.Context) error {
 	if err := c.Recover(); err != nil {
 		return err
 	}
+	defer c.h.moveQueues(ctx, c.t.vhost, c.Logf, c.Primary)()
 	for _, q := range c.t.tokens {
 		received := map[string]bool{}
 		if err := Retry(ctx, "drain "+q.Name, func(node int) error { return c.drain(ctx, node, q, received) }); err != nil {

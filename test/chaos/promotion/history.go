@@ -54,6 +54,7 @@ type Stats struct {
 	Rescued             int // messages that the primary had lost, and that the standby had to keep
 	Duplicates          int // repeated deliveries, which had to be flagged
 	GivenUp             int // promotions without a recovery point
+	Moves               int // completed moves of queues between groups
 }
 
 // Add adds the counts of other.
@@ -62,13 +63,13 @@ func (s *Stats) Add(other Stats) {
 		s.Forced + other.Forced, s.Switchovers + other.Switchovers, s.Present + other.Present, s.Gone + other.Gone,
 		s.Ordered + other.Ordered, s.Tokens + other.Tokens, s.Unreplicated + other.Unreplicated, s.Flags + other.Flags,
 		s.Lags + other.Lags, s.Ledgers + other.Ledgers, s.FailBacks + other.FailBacks, s.Accounted + other.Accounted,
-		s.Rescued + other.Rescued, s.Duplicates + other.Duplicates, s.GivenUp + other.GivenUp,
+		s.Rescued + other.Rescued, s.Duplicates + other.Duplicates, s.GivenUp + other.GivenUp, s.Moves + other.Moves,
 	}
 }
 
 // Covered returns an error if a check had nothing to check.
 func (s Stats) Covered() error {
-	if min(s.Forced+s.Switchovers, s.Present, s.Gone, s.Ordered, s.Tokens, s.Lags, s.Ledgers) == 0 || (s.Forced > 0 && s.Flags == 0) {
+	if min(s.Forced+s.Switchovers, s.Present, s.Gone, s.Ordered, s.Tokens, s.Lags, s.Ledgers, s.Moves) == 0 || (s.Forced > 0 && s.Flags == 0) {
 		return fmt.Errorf("a check had nothing to check: %+v", s)
 	}
 	return nil

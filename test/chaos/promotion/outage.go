@@ -65,6 +65,9 @@ func (o *Outage) Stats() Stats { return o.a.stats }
 func (o *Outage) Run(ctx context.Context) error {
 	o.a, o.defs = newAccounts(o.Began), newDefinitions()
 	o.Logf("scenario %s", o.Scenario.Name)
+	if o.Scenario.Interruptible && !o.Scenario.SmallDisks { // the others depend on where the messages are stored
+		defer o.a.moveQueues(ctx, outageVHost, o.Logf, o.Primary, o.Standby)()
+	}
 	var err error
 	for _, step := range []func(context.Context) error{o.pair, func(ctx context.Context) error { return o.Scenario.play(o, ctx) }, o.switchBack} {
 		if err = step(ctx); err != nil {

@@ -22,6 +22,7 @@ var otherWorkloads = []namedFeature{
 	{Health, (*Clients).health},
 	{Streams, (*Clients).streamFeature},
 	{Progress, (*Clients).progress},
+	{Moves, (*Clients).moves},
 }
 
 var features = []namedFeature{

@@ -40,7 +40,7 @@ const Failover = "failover"
 
 // Names lists the workloads that a campaign runs by default.
 func Names() []string {
-	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams, Health, Progress}, Features()...)
+	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams, Health, Progress, Moves}, Features()...)
 }
 
 // The ports that the nodes must listen on.
