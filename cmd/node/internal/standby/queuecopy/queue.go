@@ -10,8 +10,9 @@ import (
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
-// IncomingCopies, in place of a log index, makes Status return the positions of the queues that are moving to the group.
-const IncomingCopies = math.MaxUint64
+// IncomingCopies, in place of a log index, makes Status return the positions of the queues that are moving to the group. It is not
+// the highest index, which callers pass to get a status without positions.
+const IncomingCopies = math.MaxUint64 - 1
 
 func incomingPositions(s *queue.State) (list []round.QueuePosition) {
 	for _, id := range s.InTransit() {
