@@ -25,6 +25,7 @@ var (
 	lastingCampaigns  = flag.Int("lasting-campaigns", 5, "how many campaigns with a lasting fault to run")
 	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
 	withTiering       = flag.Bool("tiering", true, "tier the streams of the seam and standby campaigns, unless the seed is divisible by 5")
+	withMoves         = flag.Bool("moves", false, "move queues in the AMQP, protocol and feature campaigns too")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
 )
@@ -104,6 +105,9 @@ func countTiering(t *testing.T, enough int) (count func(TieringStats)) {
 }
 
 func runCampaigns(t *testing.T, count int, workloads ...string) {
+	if *withMoves {
+		workloads = append(slices.Clip(workloads), workload.Moves)
+	}
 	runSeeds(t, count, func(t testing.TB, seed uint64, trace bool) { Campaign(t, seed, *onlyFault, workloads, trace) })
 }
 
