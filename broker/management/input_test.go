@@ -36,7 +36,10 @@ func TestEveryRouteRefusesAmbiguousInput(t *testing.T) {
 			}
 		}
 		if r.Method == http.MethodDelete || (r.Selects && r.Body != "") {
-			refused(` {"dry_run":true}`, "unknown field")
+			if !strings.Contains(r.Body, "dry_run:") {
+				refused(` {"dry_run":true}`, "unknown field")
+			}
+			refused(` {"dry-run":true}`, "unknown field")
 			for field := range strings.FieldsSeq(r.Body) {
 				name, kind, _ := strings.Cut(field, ":")
 				refused(fmt.Sprintf(` {%q:1,%[1]q:2}`, name), "more than once")

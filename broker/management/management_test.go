@@ -482,7 +482,7 @@ func TestQueues(t *testing.T) {
 		{"GET /api/queues/%2F/q1", 200, `{"name":"q1","vhost":"/","type":"quorum","durable":true,"auto_delete":false,"exclusive":false,` +
 			`"arguments":{"x-max-length":7,"x-queue-type":"quorum"},"node":"n1","leader":"n1","members":["n1"],"online":["n1"],"state":"running",` +
 			`"policy":null,"operator_policy":null,"effective_policy_definition":{},` +
-			`"delivery_limit":20,"messages":7,"messages_details":{"rate":1},"messages_ready":5,"messages_ready_details":{"rate":1},` +
+			`"delivery_limit":20,"group":1,"messages":7,"messages_details":{"rate":1},"messages_ready":5,"messages_ready_details":{"rate":1},` +
 			`"messages_unacknowledged":2,"messages_unacknowledged_details":{"rate":1},"messages_persistent":7,"messages_ram":0,"messages_ready_ram":0,"messages_unacknowledged_ram":0,"messages_scheduled":0,"messages_dlx":0,"messages_dlx_details":{"rate":1},"message_bytes_dlx":0,` +
 			`"message_bytes":70,"message_bytes_ready":50,"message_bytes_unacknowledged":20,"message_bytes_persistent":70,"message_bytes_ram":0,` +
 			`"consumers":1,"consumer_capacity":0,"consumer_utilisation":0,"memory":1152,"head_message_timestamp":1700000000,` +
