@@ -309,7 +309,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 	for tries := 0; ; tries++ {
 		var all, served, led []uint64
 		own := false
-		here, groups := d.cfg.Engines.Led(), d.cfg.Meta.Groups()
+		here, groups := d.lastingLeadership(ctx, size, !anywhere && tries == 0), d.cfg.Meta.Groups()
 		for _, g := range groups {
 			if g.Size != size {
 				continue

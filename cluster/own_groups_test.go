@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/meta"
+)
+
+func TestNewQueuesAvoidGroupsThatAreAboutToChangeTheirLeader(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		ownAfter time.Duration // when the node begins to lead its own group, 2
+		epoch    uint64
+		want     uint64
+		waits    time.Duration
+	}{
+		{"the node leads its own group", 0, 1, 2, 0},
+		{"a new node will soon lead it", time.Second - time.Millisecond, 1, 2, time.Second},
+		{"a new node does not wait long", time.Hour, 1, 1, firstLeadershipWait},
+		{"a restarted node does not wait", time.Second, 2, 1, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				engines := &Engines{LeaderOf: func(uint64) (string, bool) { return "b", true }}
+				engines.add(1, 1, nil, nil)
+				defer time.AfterFunc(c.ownAfter, func() { engines.add(2, 1, nil, nil) }).Stop()
+				synctest.Wait()
+				groups := []meta.GroupInfo{{ID: 1, Size: 3, Preferred: "b"}, {ID: 2, Size: 3, Preferred: "a"}}
+				d := NewDefinitions(DefinitionsConfig{
+					Self: leader.EdgeID{Node: "a", Epoch: c.epoch}, Meta: grouped{definedHere{topology.New()}, groups},
+					Edge: edge.New(edge.Config{}), Engines: engines, GroupSize: 3,
+				})
+				began := time.Now()
+				if got, err := d.placeReplicated(t.Context(), "", 3, nil); got != c.want || err != nil || time.Since(began) != c.waits {
+					t.Errorf("group %d, %v after %v; want group %d after %v", got, err, time.Since(began), c.want, c.waits)
+				}
+			})
+		})
+	}
+}
