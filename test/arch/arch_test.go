@@ -70,7 +70,7 @@ var mayImport = map[string][]string{
 		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
-	"broker":                       {"broker", "internal/health", "internal/inflight", "internal/linkfault", "internal/removal", "internal/standby", "internal/stream"},
+	"broker":                       {"broker", "internal/health", "internal/inflight", "internal/linkfault", "internal/moveplan", "internal/removal", "internal/standby", "internal/stream"},
 	"cluster/log":                  {"cluster/log", "cluster/tick"},
 	"cluster/tick":                 {},
 	"cluster/security":             {"broker/tlsfiles"},

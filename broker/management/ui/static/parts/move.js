@@ -22,13 +22,13 @@ export function MoveButton({ q, done }) {
         { name: "separate", label: "Leave the current queue group", type: "checkbox", when: (v) => v.node === q.node },
         { name: "replicas", label: "Replicas", type: "number", hint: "Leave empty to keep the count. With one replica, the queue is unavailable while its node is down, and its messages are lost with that node's disk." },
       ],
-      command: (v) => ctl("move_queue", ...inVHost(q.vhost), q.name, v.node, ...(v.separate ? ["--separate"] : []), ...(v.replicas ? ["--replicas", v.replicas] : [])),
+      command: (v) => ctl("move_queue", ...inVHost(q.vhost), q.name, v.node, ...(v.separate ? [["--separate"]] : []), ...(v.replicas ? [["--replicas", v.replicas]] : [])),
       action: (v) => request("PUT", movePath(q), { node: v.node, separate: v.separate, replicas: v.replicas ? Number(v.replicas) : undefined }).then(done),
     });
   const cancel = () =>
     ask({
       title: `Stop moving ${q.name}`, button: "Stop moving", text: "The queue stays in its queue group with all its messages.",
-      command: ctl("move_queue", ...inVHost(q.vhost), q.name, "--cancel"), action: () => request("DELETE", movePath(q)).then(done),
+      command: ctl("move_queue", ...inVHost(q.vhost), q.name, ["--cancel"]), action: () => request("DELETE", movePath(q)).then(done),
     });
   if (!may.administer.value || !q.members) return null;
   return q.move?.state === "active"
