@@ -40,6 +40,8 @@ type DefinitionsConfig struct {
 	Alive func(serverID string) bool
 	// Locator is the default queue leader locator. Queue arguments and policies override it. Empty means client-local.
 	Locator string
+	// QueuesPerGroup is the number of queues at which a group is full. If it is 0, new queues are spread instead of packed.
+	QueuesPerGroup int
 	// ReplicateTransient enables replication for queues that are neither durable nor exclusive.
 	ReplicateTransient bool
 	// Route routes a message replayed from an exchange's history (see history.go), and returns the target queues.
@@ -264,8 +266,8 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 	return r, nil
 }
 
-// place chooses the group or node that hosts a new queue. A durable queue goes to a replicated group, by default the locally led one with
-// the fewest queues. Other queues stay in this node's memory, unless ReplicateTransient applies.
+// place chooses the group or node that hosts a new queue. A durable queue goes to a replicated group, by default one that this node
+// leads. Other queues stay in this node's memory, unless ReplicateTransient applies.
 func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	if q.Exclusive || (!q.Durable && !d.cfg.ReplicateTransient) {
 		q.Home, q.HomeEpoch = d.cfg.Self.Node, d.cfg.Self.Epoch
@@ -273,7 +275,11 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	}
 	var err error
 	locator, size, partitions := d.placementOptions(q)
-	q.Group, err = d.placeReplicated(ctx, locator, size, partitions)
+	if d.packs(q) {
+		q.Group, err = d.placeBy(ctx, locator, size, d.packed)
+	} else {
+		q.Group, err = d.placeReplicated(ctx, locator, size, partitions)
+	}
 	return err
 }
 
@@ -300,10 +306,20 @@ func firstPolicy(t *topology.Topology, q *topology.Queue, operator bool) *policy
 	return nil
 }
 
-// placeReplicated picks a group of the given size for a new queue. The locator decides whether the group's leader should be this node or
+// placeReplicated spreads new queues over the groups.
+func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int, partitions partitionCounts) (uint64, error) {
+	return d.placeBy(ctx, locator, size, func(candidates, ledHere []uint64, groups []meta.GroupInfo) uint64 {
+		return d.emptiest(partitions.leastUsed(candidates, groups), ledHere)
+	})
+}
+
+// groupChoice returns one of the candidates, or 0 if there is none.
+type groupChoice func(candidates, ledHere []uint64, groups []meta.GroupInfo) uint64
+
+// placeBy picks a group of the given size for a new queue. The locator decides whether the group's leader should be this node or
 // any node. Default-size groups are created when nodes join. Groups of other sizes are created on demand, one per requesting node.
 // Leaderless groups are skipped, because they may have permanently lost their majority.
-func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int, partitions partitionCounts) (group uint64, err error) {
+func (d *Definitions) placeBy(ctx context.Context, locator string, size int, choose groupChoice) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
 	retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: 100 * time.Millisecond}
 	for tries := 0; ; tries++ {
@@ -332,7 +348,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 		if anywhere || len(led) == 0 {
 			led = served
 		}
-		if group = d.emptiest(partitions.leastUsed(led, groups), here); group != 0 {
+		if group = choose(led, here, groups); group != 0 {
 			return group, nil
 		}
 		// Retry, because a new cluster has no groups yet and elections take time.

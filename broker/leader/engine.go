@@ -26,6 +26,7 @@ type Engine struct {
 	browsed  StreamOpener  // guarded by browsing
 
 	deliveryEvents atomic.Uint64
+	busy           atomic.Int64 // see BusyTime
 	holds          atomic.Int32 // the calls of Hold that have suspended their queues
 	hasHeld        atomic.Bool  // whether there ever was such a call
 
@@ -121,17 +122,22 @@ func (e *Engine) Run(ctx context.Context) error {
 	} else {
 		e.takeOver(ctx)
 	}
-	for {
+	started := time.Now()
+	for woke := time.Duration(0); ; {
 		e.work()
 		e.loop.Arm()
+		e.busy.Add(int64(time.Since(started) - woke))
 		select {
 		case <-ctx.Done():
 			return e.loop.Err()
 		case <-e.loop.Due():
+			woke = time.Since(started)
 			e.loop.Fire()
 		case <-e.settings.verified:
+			woke = time.Since(started)
 			e.settingsVerified()
 		case <-e.loop.Ready():
+			woke = time.Since(started)
 		}
 		// Handle applied entries before requests, so that a request sees the effects of all earlier commits.
 		posted, touched := e.loop.Take()
@@ -167,6 +173,9 @@ func (e *Engine) work() {
 		e.loop.Wake()
 	}
 }
+
+// BusyTime returns how long Run has worked, as opposed to waiting for work.
+func (e *Engine) BusyTime() time.Duration { return time.Duration(e.busy.Load()) }
 
 // Applied tells the engine which queues an applied entry touched. It never blocks.
 func (e *Engine) Applied(touched []queue.ID) { e.loop.Touch(touched) }

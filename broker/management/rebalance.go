@@ -27,6 +27,7 @@ type rebalanceAPI struct {
 	nodes       api.NodeSet
 	replicas    Replicas
 	balancer    Balancer
+	queues      QueueBalancer // may be nil
 	local       Local
 	timeout     time.Duration
 	queueGroups *groupAPI
@@ -37,7 +38,7 @@ func (s *rebalanceAPI) routes() []api.Route {
 		{Match: "POST /api/rebalance/queues", Tag: api.Administrator, Cost: api.Total, Handler: s.rebalanceAll},
 		{
 			Match: "POST /api/warren/rebalance", Tag: api.Administrator,
-			Cost: api.Total, Handler: s.rebalanceSelected, Selects: true, Body: "type:string vhost_pattern:string queue_pattern:string",
+			Cost: api.Total, Handler: s.rebalanceSelected, Selects: true, Body: "type:string vhost_pattern:string queue_pattern:string pack:boolean dry_run:boolean",
 			Response: rebalanceJSON{},
 		},
 	}
@@ -66,6 +67,10 @@ type rebalanceJSON struct {
 	LargestGroup int               `json:"largest_group"` // number of queues in the largest group; the result can be uneven, because a group's queues move together
 	Nodes        []leaderShareJSON `json:"nodes"`
 	Pending      []pendingMoveJSON `json:"pending"`
+
+	// With pack, these describe the queues that have not moved yet. The list is cut off at maxListedMoves.
+	QueuesToMove int               `json:"queues_to_move,omitempty"`
+	Moves        []queueToMoveJSON `json:"moves,omitempty"`
 }
 
 type leaderShareJSON struct {
@@ -164,7 +169,22 @@ func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request,
 	if reason != "" {
 		return api.BadRequest(reason)
 	}
-	report, err := s.rebalance(r, x)
+	pack, notPack := f.Bool("pack")
+	dryRun, notDryRun := f.Bool("dry_run")
+	if reason := cmp.Or(notPack, notDryRun); reason != "" {
+		return api.BadRequest(reason)
+	}
+	var report rebalanceJSON
+	switch {
+	case !pack && !dryRun:
+		report, err = s.rebalance(r, x)
+	case s.queues == nil:
+		return api.BadRequest("this server supports neither pack nor dry_run")
+	case pack:
+		report, err = s.pack(r, x, dryRun)
+	default:
+		report, err = s.preview(r.Context(), x)
+	}
 	if err != nil {
 		return api.Unavailable(err)
 	}
@@ -178,7 +198,9 @@ func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJS
 	defer cancel()
 	loads, err := s.groupLoads(waiting, x)
 	if err == nil && x.isEverything() {
-		err = s.replicas.Rebalance(ctx)
+		if err = s.replicas.Rebalance(ctx); err == nil && s.queues != nil {
+			err = s.queues.UnpinQueues(ctx)
+		}
 	}
 	if err != nil {
 		return rebalanceJSON{}, err

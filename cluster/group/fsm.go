@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,10 +25,11 @@ type fsm struct {
 	entries    Entries
 	applied    func(group uint64, touched []queue.ID)
 	growth     *growth
-	took       *log.Times  // time to apply each batch of committed entries
-	onCorrupt  func(error) // must not block
-	onTooNew   func(error) // called if the data requires a newer release; must not block
-	restoreErr error       // error from the last Restore; owned by the Raft goroutine that calls Restore
+	took       *log.Times   // time to apply each batch of committed entries
+	busy       atomic.Int64 // the sum of those times for this group, in nanoseconds
+	onCorrupt  func(error)  // must not block
+	onTooNew   func(error)  // called if the data requires a newer release; must not block
+	restoreErr error        // error from the last Restore; owned by the Raft goroutine that calls Restore
 
 	mu         sync.Mutex
 	state      *queue.State
@@ -99,7 +101,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	err := f.checkAwaited()
 	totals, retained, moving := f.state.Totals(), f.state.Retained().Ledger(), f.state.InTransit()
 	f.mu.Unlock()
-	f.took.Add(time.Since(begin))
+	took := time.Since(begin)
+	f.took.Add(took)
+	f.busy.Add(int64(took))
 	if err != nil {
 		f.onCorrupt(err)
 	}

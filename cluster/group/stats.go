@@ -43,6 +43,9 @@ type Follower struct {
 	Heard    time.Time // time of the follower's last response, or zero
 }
 
+// ApplyTime returns how long this replica has spent applying entries since it was opened.
+func (g *Group) ApplyTime() time.Duration { return time.Duration(g.fsm.busy.Load()) }
+
 // Stats returns the statistics of this replica.
 func (g *Group) Stats() Stats {
 	f := Stats{

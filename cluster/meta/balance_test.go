@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/peer"
@@ -149,11 +150,11 @@ func TestConcurrentReplicaMovesAreLimited(t *testing.T) {
 	})
 }
 
-// The policies of a group's queues set the group's replica count. The count is capped at the number of nodes.
+// Below level 6, the policies of a group's queues set the group's replica count. The count is capped at the number of nodes.
 func TestReplicaCountFollowsQueuePolicies(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
-		c.addAll(nil, "a", "b", "c", "d")
+		c.addAll(knows(level.Fifth), "a", "b", "c", "d")
 		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		m := c.named("a").running()
 		m.declare(t, "wide", 1)
@@ -164,7 +165,7 @@ func TestReplicaCountFollowsQueuePolicies(t *testing.T) {
 		}
 		size := func(id uint64) int { g, _ := m.Group(id); return len(g.Replicas) }
 		eventually(t, time.Minute, "a replica on each of four nodes", func() bool { return size(1) == 4 })
-		c.addAll(nil, "e")
+		c.addAll(knows(level.Fifth), "e")
 		eventually(t, 3*time.Minute, "and on the fifth", func() bool { return size(1) == 5 })
 		if size(2) != 3 {
 			t.Errorf("another group has %d replicas", size(2))
@@ -185,5 +186,38 @@ func TestPinnedGroupsAreNotReassigned(t *testing.T) {
 	v.groups[1].Chosen = true
 	if g, ok := leading.surplus(v, leading.preferring(v), "b"); ok {
 		t.Errorf("group %d is taken from whom an operator has chosen", g.ID)
+	}
+}
+
+func TestSwapsLeavePackedAndPinnedQueuesAlone(t *testing.T) {
+	for name, tc := range map[string]struct{ placesQueues, pinned, swaps bool }{
+		"spread": {swaps: true}, "packed": {placesQueues: true}, "pinned": {pinned: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *simCluster) {
+				c.simulateMoves(t)
+				c.addAll(func(cfg *Config) { cfg.PlacesQueues = tc.placesQueues }, "a", "b", "c")
+				c.awaitPlacement(t, 12, "a", "b", "c")
+				m := c.named("a").running()
+				before := m.Groups()
+				for _, g := range before {
+					if g.Preferred != c.named("a").id() {
+						continue
+					}
+					for i := range 10 {
+						m.declare(t, fmt.Sprint(g.ID, "-", i), g.ID)
+					}
+					pin := topology.BeginMove{From: g.ID, To: g.ID, Pinned: tc.pinned}
+					m.View(func(top *topology.Topology) { pin.ID = top.LastID() })
+					if _, err := m.Apply(t.Context(), pin); err != nil {
+						t.Fatal(err)
+					}
+				}
+				time.Sleep(2 * unevenTime)
+				if same := slices.EqualFunc(before, m.Groups(), func(a, b GroupInfo) bool { return a.Preferred == b.Preferred }); same == tc.swaps {
+					t.Errorf("the leaders have changed: %v, want %v", !same, tc.swaps)
+				}
+			})
+		})
 	}
 }

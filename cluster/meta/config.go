@@ -95,6 +95,9 @@ type Config struct {
 	Replicas      int // replicas per queue group; default 3
 	MaxVoters     int // maximum voters in the meta group; default 5
 
+	// PlacesQueues means that queues are packed, or balanced by their load. From level 6, swaps of leaders then even out only the streams.
+	PlacesQueues bool
+
 	ApplyTimeout    time.Duration // timeout of one command; default 4.5 s, so that clients get a response within 5 s
 	VisibleTimeout  time.Duration // maximum wait for other nodes to apply a change; default and minimum 1 s (leaseBound)
 	StallTimeout    time.Duration // time limit for a disk operation, after which Run fails; default 60 s

@@ -214,7 +214,7 @@ func (p *placer) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 			errs = errors.Join(errs, p.reassignLeader(ctx, v, g, n.ID))
 		}
 		missing := p.cfg.GroupsPerNode - have[n.ID]
-		pending := func(g GroupInfo) bool { return p.isSurplus(g, have, n.ID) && v.moving(g) && !v.stuck[g.ID] }
+		pending := func(g GroupInfo) bool { return p.isSurplus(v, g, have, n.ID) && v.moving(g) && !v.stuck[g.ID] }
 		if missing <= 0 || slices.ContainsFunc(v.groups, pending) {
 			continue
 		}
@@ -240,7 +240,7 @@ func (p *placer) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 // "to" is preferred.
 func (p *placer) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
-		if !p.isSurplus(g, have, to) || !g.settled() {
+		if !p.isSurplus(v, g, have, to) || !g.settled() {
 			continue
 		}
 		more := have[g.Preferred] - have[best.Preferred]
@@ -253,10 +253,10 @@ func (p *placer) surplus(v view, have map[string]int, to string) (best GroupInfo
 }
 
 // isSurplus reports whether node "to" may take over a group once the group has settled.
-func (p *placer) isSurplus(g GroupInfo, have map[string]int, to string) bool {
+func (p *placer) isSurplus(v view, g GroupInfo, have map[string]int, to string) bool {
 	from := have[g.Preferred]
 	overloaded := from > p.cfg.GroupsPerNode && from >= have[to]+2
-	return overloaded && !g.Chosen && g.Size == p.cfg.Replicas && slices.Contains(g.Target, g.Preferred)
+	return overloaded && !v.pinned(g) && g.Size == p.cfg.Replicas && slices.Contains(g.Target, g.Preferred)
 }
 
 // reassignLeader makes another node the preferred leader of a group.
@@ -342,12 +342,21 @@ func (p *placer) target(v view, g GroupInfo, nodes []placement.Node) []string {
 			target = append(target, id)
 		}
 	}
-	p.warnUnderReplicated(g.ID, v.sizes[g.ID], len(target))
+	possible := len(target)
+	if !v.growsGroups() {
+		possible = min(len(v.nodes), MaxReplicas)
+	}
+	p.warnUnderReplicated(g.ID, v.sizes[g.ID], possible)
 	return target
 }
 
 // size returns the number of replicas that a group should have if there are enough nodes.
-func (v *view) size(g GroupInfo) int { return max(g.Size, min(v.sizes[g.ID], MaxReplicas)) }
+func (v *view) size(g GroupInfo) int {
+	if !v.growsGroups() {
+		return g.Size
+	}
+	return max(g.Size, min(v.sizes[g.ID], MaxReplicas))
+}
 
 // warnUnderReplicated logs a warning, once, when a policy requests more replicas than the group can have.
 func (p *placer) warnUnderReplicated(group uint64, want, have int) {
@@ -368,13 +377,13 @@ const unevenTime = 20 * time.Second
 // balance evens out leadership, zone spread and replica counts by moving one group or replica at a time. It does nothing while another
 // group is moving, unless that group is stuck or has lost its majority.
 func (p *placer) balance(ctx context.Context, v view, nodes []placement.Node) error {
-	groups := make([]placement.Group, 0, len(v.groups))
+	groups, weights := make([]placement.Group, 0, len(v.groups)), v.swapWeights(p.cfg)
 	for _, g := range v.groups {
 		if v.moving(g) && !v.stuck[g.ID] {
 			return nil
 		}
 		if g.settled() && v.hasMajority(g) {
-			groups = append(groups, placement.Group{ID: g.ID, Replicas: g.Target, Preferred: g.Preferred, Queues: v.queues[g.ID], Chosen: g.Chosen})
+			groups = append(groups, placement.Group{ID: g.ID, Replicas: g.Target, Preferred: g.Preferred, Queues: weights[g.ID], Chosen: v.pinned(g)})
 		}
 	}
 	have := p.preferring(v)
@@ -393,7 +402,7 @@ func (p *placer) balance(ctx context.Context, v view, nodes []placement.Node) er
 	return p.setTarget(ctx, v, g, target, g.Preferred)
 }
 
-// even balances queue leadership: if one node leads many more queues than another, the two nodes swap groups.
+// even balances queue leadership: if one node leads many more queues than another, the two nodes swap groups. See swapWeights.
 func (p *placer) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
 	// A group with a non-default replica count stays on the node where a client requested it.
 	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != p.cfg.Replicas })

@@ -51,6 +51,7 @@ type leaderState struct {
 	stopped deadSince
 
 	placer         *placer
+	census         census
 	warnedOfOptIns bool
 	workers        workerTimers
 }
@@ -134,6 +135,7 @@ type view struct {
 	groups    []GroupInfo
 	queues    map[uint64]int // number of queues in each group
 	sizes     map[uint64]int // replica count requested by policy, for each group
+	census    census
 	alive     map[string]bool
 	stuck     map[uint64]bool   // groups whose move has made no progress for a long time
 	ended     map[string]uint64 // epoch of each node's latest process known to have exited
@@ -151,6 +153,10 @@ func (t *leaderState) inspect(ctx context.Context) view {
 		v.clusterID, v.expect, v.nodes, v.groups = s.clusterID, s.expect, s.sortedNodes(), s.sortedGroups()
 		v.forgotten, v.level, v.sizes = s.forgotten, s.level, s.topology.GroupSizes()
 		v.closed, v.frozen = s.pair.Closed, s.pair.Frozen
+		if time.Since(t.census.taken) >= censusInterval {
+			t.census = takeCensus(s.topology)
+		}
+		v.census = t.census
 		for _, g := range v.groups {
 			v.queues[g.ID] = s.topology.CountIn(g.ID)
 		}

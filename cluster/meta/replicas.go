@@ -222,14 +222,28 @@ type GroupLoad struct {
 // currently ineligible is kept, so that leadership returns to it later. For such a group, the caller must request the transfer.
 func (ga *groupAdmin) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad,
 	eligible func(serverID string) bool) (map[uint64]string, error) {
+	leaders, commands := ga.planLeaders(loads, eligible, false)
+	if err := ga.proposer.changeTogether(ctx, commands); err != nil {
+		return nil, fmt.Errorf("assign the leaders of queue groups: %w", err)
+	}
+	return leaders, nil
+}
+
+// PreviewLeaders returns what SpreadLeaders would return, and changes nothing. If unpinned is set, it assumes that Rebalance has been called.
+func (ga *groupAdmin) PreviewLeaders(loads map[uint64]GroupLoad, eligible func(serverID string) bool, unpinned bool) map[uint64]string {
+	leaders, _ := ga.planLeaders(loads, eligible, unpinned)
+	return leaders
+}
+
+func (ga *groupAdmin) planLeaders(loads map[uint64]GroupLoad, eligible func(string) bool, unpinned bool) (map[uint64]string, []*pb.MetaCommand) {
 	v := view{alive: ga.cfg.living(), queues: make(map[uint64]int)}
 	ga.fsm.view(func(s *state) {
-		v.nodes, v.groups = s.sortedNodes(), s.sortedGroups()
-		for _, g := range v.groups {
-			v.queues[g.ID] = s.topology.CountIn(g.ID)
+		v.nodes, v.groups, v.level, v.census = s.sortedNodes(), s.sortedGroups(), s.level, takeCensus(s.topology)
+		for i, g := range v.groups {
+			v.queues[g.ID], v.groups[i].Chosen = s.topology.CountIn(g.ID), g.Chosen && !unpinned
 		}
 	})
-	plan := leaderPlan{view: v, loads: loads, usualSize: ga.cfg.Replicas}
+	plan := leaderPlan{view: v, loads: loads, weights: v.swapWeights(ga.cfg), usualSize: ga.cfg.Replicas}
 	for _, n := range v.nodes {
 		if v.alive[n.ID] && !n.closed() && eligible(n.ID) {
 			plan.eligible = append(plan.eligible, n.ID)
@@ -245,18 +259,16 @@ func (ga *groupAdmin) SpreadLeaders(ctx context.Context, loads map[uint64]GroupL
 				SetTarget: &pb.MetaSetTarget{Group: g.ID, From: old.Target, Target: g.Target, Preferred: g.Preferred, Chosen: g.Chosen}}})
 		}
 	}
-	if err := ga.proposer.changeTogether(ctx, commands); err != nil {
-		return nil, fmt.Errorf("assign the leaders of queue groups: %w", err)
-	}
-	return leaders, nil
+	return leaders, commands
 }
 
 // leaderPlan plans a rebalance by editing the groups in its own view of the cluster.
 type leaderPlan struct {
 	view
 	loads     map[uint64]GroupLoad
-	eligible  []string // ServerIDs of the nodes that can lead
-	usualSize int      // default replica count; groups with this many replicas are divided equally among the nodes
+	weights   map[uint64]int // see swapWeights
+	eligible  []string       // ServerIDs of the nodes that can lead
+	usualSize int            // default replica count; groups with this many replicas are divided equally among the nodes
 }
 
 func (p *leaderPlan) spread() map[uint64]string {
@@ -304,7 +316,7 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 			return l, false
 		}
 		l.Leader = l.Replicas[max(slices.Index(l.Replicas, load.Leader), 0)]
-	case g.Chosen && load.Selected == 0:
+	case p.pinned(g) && load.Selected == 0:
 		l.Mobility = placement.Fixed
 	case g.Size == p.usualSize:
 		l.Mobility = placement.Swappable
@@ -322,7 +334,7 @@ func (p *leaderPlan) pin() {
 	)
 	for i, g := range p.groups {
 		if g.Size == p.usualSize && p.hasMajority(g) {
-			groups = append(groups, placement.Group{ID: uint64(len(infos)), Replicas: g.Target, Preferred: g.Preferred, Queues: p.queues[g.ID], Chosen: g.Chosen})
+			groups = append(groups, placement.Group{ID: uint64(len(infos)), Replicas: g.Target, Preferred: g.Preferred, Queues: p.weights[g.ID], Chosen: p.pinned(g)})
 			infos = append(infos, &p.groups[i])
 		}
 	}

@@ -256,6 +256,7 @@ func (nr *nodeRemover) Retirement(ctx context.Context, name string) (Retirement,
 	v, status := view{alive: nr.cfg.living()}, nr.membership.Status()
 	nr.fsm.view(func(s *state) {
 		v.nodes, v.groups, v.forgotten, v.level, v.sizes = s.sortedNodes(), s.sortedGroups(), s.forgotten, s.level, s.topology.GroupSizes()
+		v.closed = s.pair.Closed
 	})
 	n, member := newest(v.nodes, name)
 	if !member && !slices.ContainsFunc(v.forgotten, func(id string) bool { return security.NodeName(id) == name }) {

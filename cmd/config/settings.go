@@ -246,6 +246,12 @@ func (s *Settings) cluster() []Setting {
 		{Flag: "groups-per-node", Default: "4", Value: number(&c.GroupsPerNode, 0),
 			Meaning: "Number of queue groups that each node adds to the cluster. " +
 				"A queue group is a Raft group that replicates many queues. Use the same value on all nodes."},
+		{Flag: "queues-per-group", Default: "256", Value: number(&c.QueuesPerGroup, math.MaxInt32),
+			Meaning: "Number of queues at which a queue group counts as full. New queues fill one group of their node before they use the next. " +
+				"0 puts each new queue into the emptiest group instead. Use the same value on all nodes."},
+		{Flag: "balance-queues", Default: "true", Value: boolean(&c.BalanceQueues),
+			Meaning: "Automatically move queues off a queue group that stays busy, and off a node with far more than its share of the load. " +
+				"Use the same value on all nodes."},
 		{Keys: "quorum_queue.initial_cluster_size", Flag: "replicas", Default: "3", Value: number(&c.Replicas, 0),
 			Meaning: "Number of replicas of each queue, unless the queue requests a different number. Use the same value on all nodes."},
 		{Flag: "replicate-transient", Default: "false", Value: boolean(&c.ReplicateTransient),

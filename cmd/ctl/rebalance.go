@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -33,14 +35,21 @@ type pendingMove struct {
 
 func rebalanceCommand() *command {
 	var m matching
+	var pack bool
 	return &command{
-		use:     "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]",
+		use:     "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--pack]",
 		minArgs: 1, maxArgs: 1, section: replication, tools: inQueues,
-		format: "pretty_table", short: "Spreads queue leaders evenly across the nodes", flags: m.flags,
+		format: "pretty_table", short: "Spreads queue leaders evenly across the nodes",
+		flags: func(f *pflag.FlagSet) {
+			m.flags(f)
+			f.BoolVar(&pack, "pack", false, "gather each node's queues in few queue groups, instead of moving leaders")
+		},
 		long: "The command waits for the leaders to move, then shows how many queues each node leads. " +
 			"The queue type and the patterns select the queues to balance and count. All queues in a queue group share one leader. " +
 			"As a result, the final counts can be uneven, and queues that you did not select can move too.\n\n" +
-			"Rebalancing overrides `transfer_leadership` for the selected queues. " +
+			"With --pack, queues keep their leaders and move to shared groups, which makes a message for several of them cheaper. " +
+			"--dry-run shows the leaders or queues that would move.\n\n" +
+			"Rebalancing overrides `transfer_leadership` for the selected queues. Rebalancing all queues also unpins those that `move_queue` has moved. " +
 			"The exit code is 75 if leaders are still moving at the timeout, and 69 if a selected queue cannot be assigned to any node.",
 		run: func(c *call, args []string) error {
 			if !slices.Contains([]string{"all", "quorum", "stream", "classic"}, args[0]) {
@@ -49,8 +58,14 @@ func rebalanceCommand() *command {
 			if _, _, err := m.compile(); err != nil {
 				return err
 			}
+			request := map[string]any{"type": args[0], "vhost_pattern": m.vhosts, "queue_pattern": m.queues}
+			if pack || c.dryRun {
+				if handled, err := rebalanceWithOptions(c, request, pack); handled || err != nil {
+					return err
+				}
+			}
 			c.out.banner("Re-balancing leaders of %s queues...", args[0])
-			report, err := rebalance(c, map[string]string{"type": args[0], "vhost_pattern": m.vhosts, "queue_pattern": m.queues})
+			report, err := rebalance(c, request)
 			if isNotFound(err) {
 				report, err = rebalanceFirstRelease(c, m)
 			}
@@ -63,7 +78,7 @@ func rebalanceCommand() *command {
 }
 
 // rebalance repeats its request until all leader moves finish or the command times out. Each request blocks for up to a few seconds.
-func rebalance(c *call, request map[string]string) (*rebalanced, error) {
+func rebalance(c *call, request map[string]any) (*rebalanced, error) {
 	defer showRebalanceProgress(c)()
 	var last *rebalanced
 	err := c.until(func() (bool, error) {

@@ -85,3 +85,12 @@ func TestRebalanceWorksAgainstTheFirstRelease(t *testing.T) {
 		t.Errorf("exit code %d, output:\n%s\nwarnings:\n%s", code, &out, &warnings)
 	}
 }
+
+func TestRebalanceSendsItsOptionsOnlyToANodeThatKnowsThem(t *testing.T) {
+	t.Parallel()
+	for args, code := range map[string]int{"--dry-run": 0, "--pack": exitUnavailable, "--pack --dry-run": exitUnavailable} {
+		if got := run(t, serve(t, readOnlyNode(t)), strings.Fields("rebalance all "+args)...); got.code != code {
+			t.Errorf("%s: %+v, want exit code %d", args, got, code)
+		}
+	}
+}

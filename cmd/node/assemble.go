@@ -32,6 +32,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/balancing"
 	"github.com/warrenmq/warren/cmd/node/internal/bucketclaim"
 	"github.com/warrenmq/warren/cmd/node/internal/collect"
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
@@ -119,6 +120,8 @@ type builder struct {
 	links         links.Links
 	mover         *queuemove.Mover
 	moves         *queuemove.Admin
+	meter         *balancing.Meter
+	placing       balancing.Config
 	roles         *roles.Roles
 	finisher      *leftovers.Finisher
 	standbyAdmin  standbyOperator
@@ -271,7 +274,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		},
 		MQTTLimits: b.cfg.Protocols.MQTTLimits, Events: b.outboxes.Events,
 
-		GroupsPerNode: b.cfg.GroupsPerNode, Replicas: b.cfg.Replicas,
+		GroupsPerNode: b.cfg.GroupsPerNode, Replicas: b.cfg.Replicas, PlacesQueues: b.cfg.QueuesPerGroup > 0 || b.cfg.BalanceQueues,
 		RebuildAfter: b.cfg.RebuildAfter, ForgetAfter: b.cfg.ForgetAfter,
 		MaxVoters: b.cfg.MetaVoters, StallTimeout: b.cfg.StallTimeout,
 

@@ -131,6 +131,10 @@ type Config struct {
 	ForgetAfter   time.Duration // downtime after which a node is removed from the cluster; 0: never
 	MetaVoters    int           // maximum number of voters in the meta group
 
+	// QueuesPerGroup is the number of queues at which a group is full. If it is 0, new queues are spread over the groups instead of packed.
+	QueuesPerGroup int
+	BalanceQueues  bool // move queues off busy groups and nodes
+
 	// Memory and disk limits. Zero values select the defaults of cluster/alarm. MemoryLimit, if set, is called with the watermark in bytes.
 	MemoryTotal   uint64 // memory available to the node; detected automatically if 0
 	Watermark     alarm.Limit
@@ -262,6 +266,8 @@ type World struct {
 	FS       log.FS
 	Segments int64 // segment size of the shared log, in bytes; 0: the log's default
 	Listen   func(addr string) (net.Listener, error)
+	// MessageCost, if set, is the time that balancing assumes for each publish and delivery, instead of measuring the groups.
+	MessageCost time.Duration
 	// Dial opens outgoing connections. If it is set, it also connects to the trace collector, and HTTPS_PROXY does not apply to traces.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Gossip memberlist.Transport // nil: real sockets

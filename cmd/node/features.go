@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/usage"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
 	"github.com/warrenmq/warren/cmd/node/internal/admin"
+	"github.com/warrenmq/warren/cmd/node/internal/balancing"
 	"github.com/warrenmq/warren/cmd/node/internal/clients"
 	"github.com/warrenmq/warren/cmd/node/internal/collect"
 	"github.com/warrenmq/warren/cmd/node/internal/health"
@@ -75,6 +76,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Conns:        b.conns, Slowness: b.slowNodes.Slowness, Disk: func() stall.State { return b.disk.State() },
 	}
 	b.assembleStandby()
+	b.assembleBalancing()
 	if err := b.assembleManagement(apiLogins); err != nil {
 		return err
 	}
@@ -157,7 +159,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Nodes:    operator.Nodes{View: b.view, Name: c.Name, Meta: b.cluster.Meta, Roster: b.roster, MaintainSelf: b.Maintain},
 		Queues:   operator.NewQueues(b.queues(), b.view),
 		Replicas: operator.Replicas{Meta: b.cluster.Meta, Transports: b.cluster.Transports},
-		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view},
+		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Packer: balancing.Packer{Config: b.placing}},
 		Core: core.Config{
 			Clock: b.clock.Now, Queues: b.queues(), Cleanup: b.definitions, Lease: b.cluster.Meta.Lease(), InDoubt: b.cluster.Meta.InDoubt,
 			Stats: &b.stats, Quotas: b.quotas.Limiter, Memory: b.memory.Budget, RelaxedRedeclare: c.RelaxedRedeclare,

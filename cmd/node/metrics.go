@@ -22,6 +22,7 @@ func (b *builder) startMetrics(p *parts) error {
 	collectors := []func(*metrics.Families){ // metrics are written in this order
 		health.Collect,
 		replication.Add,
+		b.meter.AddMetrics,
 		b.gate.Collect,
 		b.disk.Collect,
 		b.pauser.Collect,

@@ -52,7 +52,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 	b.definitions = cluster.NewDefinitions(cluster.DefinitionsConfig{
 		Self: b.cluster.Self, Meta: b.cluster.Meta, Edge: b.edge, Engines: b.cluster.Engines, Logger: b.cfg.Logger,
 		GroupSize: b.cluster.Meta.Replicas(), EnsureGroup: b.cluster.Meta.EnsureGroup, Locator: b.cfg.LeaderLocator, Alive: b.view.Alive,
-		ReplicateTransient: b.cfg.ReplicateTransient, Change: b.cluster.Meta.Change,
+		ReplicateTransient: b.cfg.ReplicateTransient, Change: b.cluster.Meta.Change, QueuesPerGroup: b.cfg.QueuesPerGroup,
 		Route: func(vhost, exchange string, m *queue.Message) []queue.ID {
 			return deadletter.Queues(b.routes, vhost, exchange, m)
 		},

@@ -169,6 +169,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("retained MQTT messages", b.retained.Run)
 	p.start("queue moves", b.mover.Run)
 	p.start("quotas", b.quotas.Run)
+	b.startBalancing(p)
 	p.start("transient queues", func(ctx context.Context) error {
 		b.leading.Lead(ctx, cluster.TransientGroup, b.cluster.Self.Epoch, b.transient)
 		return nil

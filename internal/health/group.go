@@ -78,7 +78,8 @@ type Group struct {
 	Leader   string
 	Unused   bool
 	Replicas []Replica
-	Wanted   int // the desired number of replicas, as far as the cluster has nodes for them
+	Single   bool // the group is meant to have one replica, and has one
+	Wanted   int  // the desired number of replicas, as far as the cluster has nodes for them
 
 	Status    string
 	Reason    string // "" if Status is GroupOK
@@ -126,7 +127,7 @@ func assessReplica(f *ReplicaFacts, n *Node) Replica {
 
 func (c *Cluster) assessGroup(f *GroupFacts, meta bool) Group {
 	g := Group{ID: f.ID, Leader: f.Leader, Unused: f.Unused, Wanted: min(f.Size, len(c.Nodes)), meta: meta}
-	g.Unavailable, g.Tiering = f.Unavailable, f.Tiering
+	g.Unavailable, g.Tiering, g.Single = f.Unavailable, f.Tiering, !meta && f.Size == 1 && len(f.Replicas) == 1
 	voting, running := 0, 0
 	for i := range f.Replicas {
 		r := &f.Replicas[i]

@@ -176,3 +176,16 @@ func TestReadinessIgnoresLoadAndDiskAlarms(t *testing.T) {
 		}
 	}
 }
+
+func TestAGroupThatAskedForOneReplicaIsAProblemOnlyWhileItsNodeIsDown(t *testing.T) {
+	f := intact(3)
+	f.Groups = append(f.Groups, GroupFacts{ID: 8, Leader: "n3", Size: 1, Replicas: f.Groups[0].Replicas[2:]})
+	if c := Assess(f); c.Verdict() != Healthy || c.Tolerance.Failures != 0 || c.Needs(&c.Groups[1], "n3") {
+		t.Errorf("the cluster is %s, because %q; %d failures are tolerated", c.Verdict(), c.Reasons(), c.Tolerance.Failures)
+	}
+	f.silence(2, NoContact)
+	f.Groups[1].Leader = ""
+	if got, want := kinds(Assess(f)), "node_down no_leader no_failure_tolerance"; got != want {
+		t.Errorf("with the node down, the problems are %q, want %q", got, want)
+	}
+}

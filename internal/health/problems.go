@@ -187,16 +187,18 @@ func (c *Cluster) replicaProblems() (found []Problem) {
 	return found
 }
 
-// fragile reports a cluster that the next node failure could stop. A single node is taken to be deliberate. If a node gave no report, the
-// tolerance is unknown. If nothing that still works limits the tolerance, other problems say more.
+// fragile reports a cluster that the next node failure could stop. A single node is taken to be deliberate, and so is a group that has
+// asked for one replica. If a node gave no report, the tolerance is unknown. If nothing that still works limits the tolerance, other
+// problems say more.
 func (c *Cluster) fragile() []Problem {
 	t := &c.Tolerance
 	meta := c.Meta.Majority != NoMajority && c.Meta.Tolerated == 0
 	uncertain := slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.State == Unknown && n.Report == nil })
-	if len(c.Nodes) < 2 || t.Failures > 0 || uncertain || (!meta && len(t.Limiting) == 0 && t.Accepting != 1) {
+	limiting := c.groupsWhere(func(g *Group) bool { return !g.Single && slices.Contains(t.Limiting, g.ID) })
+	if len(c.Nodes) < 2 || t.Failures > 0 || uncertain || (!meta && len(limiting) == 0 && t.Accepting != 1) {
 		return nil
 	}
-	return []Problem{{Kind: NoFailureTolerance, Summary: "The cluster cannot survive the next node failure", Groups: t.Limiting, Meta: meta}}
+	return []Problem{{Kind: NoFailureTolerance, Summary: "The cluster cannot survive the next node failure", Groups: limiting, Meta: meta}}
 }
 
 func (c *Cluster) clockSkew() []Problem {

@@ -28,6 +28,8 @@ type Options struct {
 	Binary string   // the warren executable; defaults to the result of Binary()
 	// Protocols turns on STOMP, MQTT, WebSocket and the stream protocol, on free ports.
 	Protocols bool
+	// Packing keeps the server's defaults for packing and balancing. Otherwise each new queue joins the emptiest group, and stays there.
+	Packing bool
 }
 
 // Warren is a cluster of Warren nodes.
@@ -120,6 +122,9 @@ func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 		if protocols, env, err = warrenProtocols(); err != nil {
 			return nil, err
 		}
+	}
+	if !w.Opts.Packing {
+		env = append(env, "WARREN_QUEUES_PER_GROUP=0", "WARREN_BALANCE_QUEUES=false") // earlier releases would refuse the flags
 	}
 	return &Node{
 		Name: name, AMQP: addrs[0], HTTP: addrs[2], Metrics: addrs[3], Protocols: protocols, Dir: dir, Log: log, readyLine: readyLine,

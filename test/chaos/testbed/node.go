@@ -92,6 +92,8 @@ func (n *Node) command() *exec.Cmd {
 	cmd.Args = append(cmd.Args, n.Flags...)
 	// The C library's resolver could ask a daemon of the host instead of the testbed's name servers.
 	cmd.Env = append(os.Environ(), n.clocks.Env(), "GODEBUG=netdns=go")
+	// Unless Flags say otherwise, the workloads' queues are spread, so that a fault hits many groups in use.
+	cmd.Env = append(cmd.Env, "WARREN_QUEUES_PER_GROUP=0", "WARREN_BALANCE_QUEUES=false")
 	return cmd
 }
 

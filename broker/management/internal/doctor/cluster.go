@@ -192,3 +192,18 @@ func (c *Cluster) unknowns() []string {
 	}
 	return append(append(texts, c.uncheckedCertificates()...), c.uncheckedLinks()...)
 }
+
+// singleReplicaNotes states the risk of the groups that have asked for one replica. On a single node, that risk is no news.
+func (c *Cluster) singleReplicaNotes() []string {
+	var groups []string
+	for _, g := range c.Health.Groups {
+		if g.Single && !g.Unused {
+			groups = append(groups, fmt.Sprintf("%d on %s", g.ID, g.Replicas[0].Node))
+		}
+	}
+	if len(groups) == 0 || len(c.Health.Nodes) < 2 {
+		return nil
+	}
+	return []string{"These queue groups have one replica, as requested: " + list(groups) + ". " +
+		"Their queues are unavailable while that node is down, and their messages are lost with its disk."}
+}

@@ -105,7 +105,7 @@ func Diagnose(f *Facts) Report {
 		blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
 	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
-	r.Unknown, r.Notes = append(r.Unknown, shortHistories(unproven)...), append(f.Cluster.notes(), f.Cluster.throttlingNotes()...)
+	r.Unknown, r.Notes = append(r.Unknown, shortHistories(unproven)...), slices.Concat(f.Cluster.notes(), f.Cluster.throttlingNotes(), f.Cluster.singleReplicaNotes())
 	for i := range r.Findings {
 		f.explainByPolicies(&r.Findings[i])
 		f.explainByBudget(&r.Findings[i])

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/node/internal/balancing"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
 
@@ -15,19 +16,39 @@ type Balancer struct {
 	Meta *meta.Meta
 	Host *group.Host
 	View *view.View
+	balancing.Packer
 }
+
+var _ management.QueueBalancer = Balancer{}
 
 // SpreadLeaders asks the meta group to balance leaders across the eligible nodes. It returns the chosen node names by group ID.
 func (b Balancer) SpreadLeaders(ctx context.Context, loads map[uint64]management.GroupLoad) (map[uint64]string, error) {
+	leaders, err := b.Meta.SpreadLeaders(ctx, b.byServerID(loads), b.eligible)
+	return byName(leaders), err
+}
+
+// PreviewLeaders returns what SpreadLeaders would choose.
+func (b Balancer) PreviewLeaders(loads map[uint64]management.GroupLoad, unpinned bool) map[uint64]string {
+	return byName(b.Meta.PreviewLeaders(b.byServerID(loads), b.eligible, unpinned))
+}
+
+func (b Balancer) eligible(id string) bool {
+	return b.View.Alive(id) && !b.View.CannotLead(id) && !b.View.Slow(id)
+}
+
+func (b Balancer) byServerID(loads map[uint64]management.GroupLoad) map[uint64]meta.GroupLoad {
 	byID := make(map[uint64]meta.GroupLoad, len(loads))
 	for group, load := range loads {
 		byID[group] = meta.GroupLoad{Selected: load.Selected, Leader: b.running(load.Leader).ID}
 	}
-	leaders, err := b.Meta.SpreadLeaders(ctx, byID, func(id string) bool { return b.View.Alive(id) && !b.View.CannotLead(id) && !b.View.Slow(id) })
+	return byID
+}
+
+func byName(leaders map[uint64]string) map[uint64]string {
 	for group, id := range leaders {
 		leaders[group] = security.NodeName(id)
 	}
-	return leaders, err
+	return leaders
 }
 
 // Transfer transfers a group's leadership to the named node, if this node is the current leader.

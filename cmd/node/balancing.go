@@ -1,0 +1,28 @@
+package node
+
+import "github.com/warrenmq/warren/cmd/node/internal/balancing"
+
+// assembleBalancing creates what starts the automatic moves of queues. It must run before assembleManagement.
+func (b *builder) assembleBalancing() {
+	self, m := b.cluster.Self.Node, b.cluster.Meta
+	b.meter = &balancing.Meter{
+		Self: self, Engines: b.cluster.Engines.All, Replica: b.cluster.Host.Group, Others: b.view.Others, Conn: b.conns.Conn,
+		MessageCost: b.cfg.World.MessageCost, Logger: b.cfg.Logger,
+	}
+	b.meter.Register(b.server)
+	b.placing = balancing.Config{
+		Self: self, Meta: m, Loads: b.meter.Collect, Led: b.cluster.Engines.Led, QueuesPerGroup: b.cfg.QueuesPerGroup, Logger: b.cfg.Logger,
+		Start: b.moves.Start,
+		Fit: func(id string) bool {
+			n, member := m.Node(id)
+			return member && !n.Retiring && b.view.Alive(id) && !b.view.CannotLead(id) && !b.view.Slow(id)
+		},
+	}
+}
+
+func (b *builder) startBalancing(p *parts) {
+	p.start("replica policies", (&balancing.Grower{Config: b.placing}).Run)
+	if b.cfg.BalanceQueues {
+		p.start("queue balancing", (&balancing.Balancer{Config: b.placing}).Run)
+	}
+}

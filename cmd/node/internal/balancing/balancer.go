@@ -1,0 +1,104 @@
+package balancing
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
+)
+
+const (
+	// A decision rests on the latest samples, all taken after the last move has ended.
+	samples, sampleEvery = 3, 10 * time.Second
+	// coolDown is how long a queue stays after the balancer has tried to move it.
+	coolDown = 10 * time.Minute
+)
+
+// Balancer moves queues off busy groups and nodes, one at a time. It acts only while its node leads the meta group.
+type Balancer struct {
+	Config
+
+	history []map[uint64]Load // the newest sample is last
+	tried   map[queue.ID]time.Time
+}
+
+// Run balances until ctx ends.
+func (b *Balancer) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.Next(sampleEvery):
+			b.step(ctx)
+		}
+	}
+}
+
+func (b *Balancer) step(ctx context.Context) {
+	if active, refusal := b.moving(); refusal != nil || active > 0 || b.Meta.Leader() != b.Self {
+		b.history = nil
+		return
+	}
+	// The first sample is not used, because it may cover a move, or a long time without measurements.
+	if b.history = append(b.history, b.Loads(ctx)); len(b.history) <= samples {
+		return
+	}
+	b.history = b.history[len(b.history)-samples:]
+	maps.DeleteFunc(b.tried, func(_ queue.ID, at time.Time) bool { return time.Since(at) >= coolDown })
+	move, ok := plan.Next(b.groups())
+	if !ok {
+		return
+	}
+	if b.tried == nil {
+		b.tried = make(map[queue.ID]time.Time)
+	}
+	b.history, b.tried[move.Queue] = nil, time.Now()
+	if err := b.Start(ctx, move.Queue, move.To, move.Reason, false); err != nil && ctx.Err() == nil {
+		b.Logger.Warn("cannot move a queue to balance the load", "queue_id", move.Queue, "to_group", move.To, "reason", move.Reason, "error", err)
+	}
+}
+
+// groups returns the groups that every sample covers. It returns none while a group is away from its preferred leader, because the
+// imbalance of a restart or of maintenance ends by itself.
+func (b *Balancer) groups() (groups []plan.Group) {
+	for _, info := range b.Meta.Groups() {
+		g, covered, loads := b.describe(info), 0, make(map[queue.ID]float64)
+		for _, sample := range b.history {
+			load, measured := sample[info.ID]
+			if !measured {
+				break
+			}
+			if load.Leader != info.Preferred {
+				return nil
+			}
+			if covered++; covered == 1 {
+				g.Low = load.Busy
+			}
+			g.Low, g.High = min(g.Low, load.Busy), max(g.High, load.Busy)
+			for id, share := range load.Shares {
+				loads[queue.ID(id)] += load.Busy * share / samples
+			}
+		}
+		if covered == samples {
+			g.Queues = b.queues(info.ID, loads)
+			groups = append(groups, g)
+		}
+	}
+	return groups
+}
+
+func (b *Balancer) queues(group uint64, loads map[queue.ID]float64) (queues []plan.Queue) {
+	b.Meta.View(func(t *topology.Topology) {
+		for id, load := range loads {
+			if q := t.QueueByID(id); q != nil && q.Group == group {
+				_, resting := b.tried[id]
+				queues = append(queues, plan.Queue{ID: id, Load: load, Fixed: resting || q.Move().Pinned || q.CheckMovable() != nil})
+			}
+		}
+	})
+	return queues
+}

@@ -1,0 +1,110 @@
+package balancing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+const (
+	// packSample is how long Packer measures the groups, to leave the busy ones alone.
+	packSample = time.Second
+	packPoll   = 50 * time.Millisecond
+)
+
+var errSpreading = errors.New("packing is off, because queues_per_group is 0; set it to the number of queues that a group should hold")
+
+// Packer gathers existing queues in few groups. It keeps no state, so an interrupted run can be repeated on any node.
+type Packer struct{ Config }
+
+// UnpinQueues lets balancing move all queues again. It does nothing in a cluster whose queues cannot move.
+func (p Packer) UnpinQueues(ctx context.Context) error {
+	if _, refusal := p.moving(); refusal != nil {
+		return nil
+	}
+	if _, err := p.Meta.Apply(ctx, topology.UnpinQueues{}); err != nil {
+		return fmt.Errorf("unpin the queues: %w", err)
+	}
+	return nil
+}
+
+// PlanPacking returns the target group of each selected queue that should move. It changes nothing.
+func (p Packer) PlanPacking(ctx context.Context, selected func(*topology.Queue) bool) (map[queue.ID]uint64, error) {
+	if _, refusal := p.moving(); refusal != nil {
+		return nil, refusal
+	}
+	if p.QueuesPerGroup == 0 {
+		return nil, errSpreading
+	}
+	p.Loads(ctx)
+	if !wait.Sleep(ctx, packSample) {
+		return nil, fmt.Errorf("measure the queue groups: %w", ctx.Err())
+	}
+	loads := p.Loads(ctx)
+	var groups []plan.Group
+	for _, info := range p.Meta.Groups() {
+		load, measured := loads[info.ID]
+		g := p.describe(info)
+		if g.High = load.Busy; !measured || g.Closed {
+			continue
+		}
+		p.Meta.View(func(t *topology.Topology) {
+			g.Count = t.CountIn(g.ID)
+			for _, q := range t.QueuesIn(g.ID) {
+				g.Queues = append(g.Queues, plan.Queue{ID: q.ID, Fixed: !selected(q) || q.CheckMovable() != nil || t.Settings(q).Deduplication.Enabled()})
+			}
+		})
+		groups = append(groups, g)
+	}
+	targets := make(map[queue.ID]uint64)
+	for _, m := range plan.Pack(groups, p.QueuesPerGroup) {
+		targets[m.Queue] = m.To
+	}
+	return targets, nil
+}
+
+// Pack moves the queues to their targets, a few at a time, and deletes each from the map once it has arrived or no longer exists. It returns
+// when the map is empty, a move has failed or the deadline has passed. The moves that it has started then go on.
+func (p Packer) Pack(ctx context.Context, targets map[queue.ID]uint64, deadline time.Time) error {
+	var started []queue.ID
+	waiting := slices.Sorted(maps.Keys(targets))
+	for len(targets) > 0 && time.Now().Before(deadline) {
+		active, err := p.moving()
+		for ; err == nil && active < movesAtOnce && len(waiting) > 0; active++ {
+			id := waiting[0]
+			waiting, started = waiting[1:], append(started, id)
+			if q := p.queue(id); q != nil && q.Group != targets[id] {
+				err = p.Start(ctx, id, targets[id], plan.PackReason, false)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if !wait.Sleep(ctx, packPoll) {
+			return ctx.Err()
+		}
+		for _, id := range started {
+			switch q := p.queue(id); {
+			case q == nil || q.Group == targets[id]:
+				delete(targets, id)
+			case !q.Move().Active:
+				return fmt.Errorf("queue '%s' in vhost '%s' has not moved: %s", q.Name, q.VHost, q.Move().Failure)
+			}
+		}
+		started = slices.DeleteFunc(started, func(id queue.ID) bool { return targets[id] == 0 })
+	}
+	return nil
+}
+
+func (p Packer) queue(id queue.ID) (q *topology.Queue) {
+	p.Meta.View(func(t *topology.Topology) { q = t.QueueByID(id) })
+	return q
+}
