@@ -1,4 +1,4 @@
-# Number of nodes. New nodes take over a share of the queues automatically. Before you lower it, read docs/operate/deploying.md.
+# Number of nodes. Under load, new nodes take over a share of the queues. Before you lower it, read docs/operate/deploying.md.
 replicas: 3
 
 # Set these first. The project publishes no image: build one with `make image IMAGE=...` and push it to your registry.
