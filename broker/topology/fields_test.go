@@ -30,7 +30,7 @@ func rareDefinitions(t *testing.T) *Topology {
 		DeclareQueue{Queue: Queue{VHost: "/", Name: "q", Durable: true, Group: 1, User: "u"}},
 		PauseQueue{VHost: "/", Name: "q", Paused: true},
 		DeclareQueue{Queue: Queue{VHost: "/", Name: "r", Durable: true, Group: 1}},
-		BeginMove{ID: 1, From: 1, To: 2, Pinned: true, Reason: "why"},
+		BeginMove{ID: 1, From: 1, To: 1, Pinned: true}, BeginMove{ID: 1, From: 1, To: 2, Pinned: true, Reason: "why"},
 		ReportMove{ID: 1, Number: 1, Copied: 1, Total: 2},
 		BeginMove{ID: 2, From: 1, To: 2},
 		EndMove{ID: 2, Number: 1, Group: 1},

@@ -23,6 +23,8 @@ type QueueMove struct {
 	Failure  string // why the move has ended with the queue in From
 
 	Copied, Total uint64 // the latest report of the progress, in bytes
+
+	wasPinned bool // before the active move; a failure restores it
 }
 
 // Move returns the queue's latest move.
@@ -112,7 +114,9 @@ func (t *Topology) beginMove(c BeginMove) (Result, error) {
 		m.Pinned = c.Pinned
 		return Result{Queue: t.setMove(q, q.Group, m)}, nil
 	}
-	q = t.setMove(q, q.Group, QueueMove{Number: m.Number + 1, From: c.From, To: c.To, Active: true, Pinned: c.Pinned, Reason: shortened(c.Reason)})
+	q = t.setMove(q, q.Group, QueueMove{
+		Number: m.Number + 1, From: c.From, To: c.To, Active: true, Pinned: c.Pinned, Reason: shortened(c.Reason), wasPinned: m.Pinned,
+	})
 	return Result{Queue: q, Changes: []Change{{Kind: QueueMoved, VHost: q.VHost, Queue: q}}}, nil
 }
 
@@ -143,8 +147,9 @@ func (t *Topology) endMove(c EndMove) (r Result, err error) {
 	case c.Group == m.To:
 		m.Active, m.Copied, group = false, m.Total, m.To
 	default:
-		m.Active, m.Pinned, m.Failure = false, false, cmp.Or(shortened(c.Failure), "the move was canceled")
+		m.Active, m.Pinned, m.Failure = false, m.wasPinned, cmp.Or(shortened(c.Failure), "the move was canceled")
 	}
+	m.wasPinned = false
 	r.Queue = t.setMove(q, group, m)
 	if group != q.Group {
 		t.revisions++
@@ -157,13 +162,13 @@ func (t *Topology) endMove(c EndMove) (r Result, err error) {
 func (t *Topology) unpinQueues() Result {
 	var pinned []*Queue
 	for _, q := range t.byID {
-		if q.Move().Pinned {
+		if m := q.Move(); m.Pinned || m.wasPinned {
 			pinned = append(pinned, q)
 		}
 	}
 	for _, q := range pinned {
 		m := q.Move()
-		m.Pinned = false
+		m.Pinned, m.wasPinned = false, false
 		t.setMove(q, q.Group, m)
 	}
 	return Result{}
@@ -222,6 +227,7 @@ func (w *writer) move(m *QueueMove) {
 	w.uints(m.Number, m.From, m.To, m.Copied, m.Total)
 	w.bool(m.Active)
 	w.bool(m.Pinned)
+	w.bool(m.wasPinned)
 	w.string(m.Reason)
 	w.string(m.Failure)
 }
@@ -229,7 +235,7 @@ func (w *writer) move(m *QueueMove) {
 func (r *reader) move() *QueueMove {
 	return &QueueMove{
 		Number: r.number(), From: r.number(), To: r.number(), Copied: r.number(), Total: r.number(),
-		Active: r.bool(), Pinned: r.bool(), Reason: r.string(), Failure: r.string(),
+		Active: r.bool(), Pinned: r.bool(), wasPinned: r.bool(), Reason: r.string(), Failure: r.string(),
 	}
 }
 

@@ -90,3 +90,15 @@ func TestAStandbyLearnsNothingOfAMoveInProgress(t *testing.T) {
 		t.Error("the export has changed, or has changed the definitions")
 	}
 }
+
+func TestAFailedMoveKeepsAnEarlierPin(t *testing.T) {
+	top, apply := movable(t)
+	for _, c := range []Command{BeginMove{ID: 1, From: 1, To: 1, Pinned: true}, BeginMove{ID: 1, From: 1, To: 2}, EndMove{ID: 1, Number: 1, Group: 1}} {
+		if _, err := apply(c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m := top.QueueByID(1).Move(); !m.Pinned || m.Active {
+		t.Errorf("the queue has %+v", m)
+	}
+}
