@@ -137,9 +137,7 @@ func EncodeCommand(c Command) []byte {
 		w.binding(&c.Binding)
 		w.string(c.Connection)
 	default:
-		if !w.moveCommand(c) {
-			panic(fmt.Sprintf("topology: command of unknown kind %T", c))
-		}
+		w.moveCommand(c)
 	}
 	return w.buf
 }

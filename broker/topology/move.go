@@ -2,6 +2,7 @@ package topology
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -35,8 +36,8 @@ func (q *Queue) Move() QueueMove {
 	return *q.move
 }
 
-// BeginMove starts a move of a replicated queue, which the leader of its group then carries out. The command does nothing if the queue is
-// already moving to that group. If To equals From, it only sets the pin. See RequireMoving.
+// BeginMove starts a move of a replicated queue, which the leader of its group then carries out. The command only sets the pin if the
+// queue is already moving to that group, or if To equals From. See RequireMoving.
 type BeginMove struct {
 	ID       queue.ID
 	From, To uint64
@@ -105,7 +106,8 @@ func (t *Topology) beginMove(c BeginMove) (Result, error) {
 	m, name := q.Move(), queueNamed(q.VHost, q.Name)
 	switch {
 	case m.Active && m.To == c.To:
-		return Result{Queue: q}, nil
+		m.Pinned = m.Pinned || c.Pinned
+		return Result{Queue: t.setMove(q, q.Group, m)}, nil
 	case m.Active:
 		return Result{}, refuse(ErrPreconditionFailed, "%v is already moving to queue group %d; wait for that move, or cancel it", name, m.To)
 	case q.Group != c.From || c.To == 0:
@@ -187,8 +189,8 @@ func (t *Topology) setMove(old *Queue, group uint64, m QueueMove) *Queue {
 
 func shortened(text string) string { return string([]rune(text[:min(len(text), maxMoveText)])) }
 
-// moveCommand encodes c, and returns false if c is not one of the commands above.
-func (w *writer) moveCommand(c Command) bool {
+// moveCommand encodes one of the commands above.
+func (w *writer) moveCommand(c Command) {
 	switch c := c.(type) {
 	case BeginMove:
 		w.begin(kindBeginMove, c.Reason)
@@ -203,9 +205,8 @@ func (w *writer) moveCommand(c Command) bool {
 	case UnpinQueues:
 		w.begin(kindUnpinQueues)
 	default:
-		return false
+		panic(fmt.Sprintf("topology: command of unknown kind %T", c))
 	}
-	return true
 }
 
 func (r *reader) moveCommand(kind byte) Command {

@@ -35,7 +35,7 @@ func TestTheFirstDecisionOfAMoveStands(t *testing.T) {
 	for _, first := range []uint64{1, 2} {
 		top, apply := movable(t)
 		for _, c := range []Command{
-			BeginMove{ID: 1, From: 1, To: 2, Pinned: true, Reason: "why"}, BeginMove{ID: 1, From: 1, To: 2},
+			BeginMove{ID: 1, From: 1, To: 2, Reason: "why"}, BeginMove{ID: 1, From: 1, To: 2, Pinned: true}, BeginMove{ID: 1, From: 1, To: 2},
 			ReportMove{ID: 1, Number: 1, Copied: 3, Total: 9},
 		} {
 			if _, err := apply(c); err != nil || len(top.MovingQueues()) != 1 || top.CountIn(1) != 2 {

@@ -221,3 +221,12 @@ func TestSwapsLeavePackedAndPinnedQueuesAlone(t *testing.T) {
 		})
 	}
 }
+
+func TestAGroupThatAPolicyHasGrownKeepsItsReplicasAtLevel6(t *testing.T) {
+	v := view{level: level.Sixth, sizes: map[uint64]int{1: 5}}
+	for _, target := range [][]string{{"a", "b", "c"}, {"a", "b", "c", "d", "e"}} {
+		if got := v.size(GroupInfo{ID: 1, Size: 3, Target: target}); got != len(target) {
+			t.Errorf("a group with %d replicas is to have %d", len(target), got)
+		}
+	}
+}

@@ -352,8 +352,8 @@ func (p *placer) target(v view, g GroupInfo, nodes []placement.Node) []string {
 
 // size returns the number of replicas that a group should have if there are enough nodes.
 func (v *view) size(g GroupInfo) int {
-	if !v.growsGroups() {
-		return g.Size
+	if !v.growsGroups() { // a group keeps the replicas that a policy has added below level 6
+		return max(g.Size, min(v.sizes[g.ID], len(g.Target), MaxReplicas))
 	}
 	return max(g.Size, min(v.sizes[g.ID], MaxReplicas))
 }

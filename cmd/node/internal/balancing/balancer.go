@@ -65,6 +65,7 @@ func (b *Balancer) step(ctx context.Context) {
 // groups returns the groups that every sample covers. It returns none while a group is away from its preferred leader, because the
 // imbalance of a restart or of maintenance ends by itself.
 func (b *Balancer) groups() (groups []plan.Group) {
+	unknown := make(map[string]bool) // the nodes that may be busier than their measured groups show
 	for _, info := range b.Meta.Groups() {
 		g, covered, loads := b.describe(info), 0, make(map[queue.ID]float64)
 		for _, sample := range b.history {
@@ -86,7 +87,12 @@ func (b *Balancer) groups() (groups []plan.Group) {
 		if covered == samples {
 			g.Queues = b.queues(info.ID, loads)
 			groups = append(groups, g)
+		} else {
+			unknown[g.Node] = true
 		}
+	}
+	for i, g := range groups {
+		groups[i].Closed = g.Closed || unknown[g.Node]
 	}
 	return groups
 }

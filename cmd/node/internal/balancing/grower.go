@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	growEvery = time.Second
+	// The grower takes a step every growEvery, or every growSoon while it has queues left from its last search.
+	growEvery, growSoon = time.Second, 100 * time.Millisecond
 	// growRest is how long a search that has found no queue stays valid, unless a policy changes. A search may visit every queue.
 	growRest = 15 * time.Second
 	// growRetry is the delay before another attempt for a queue whose move was refused, has failed or was canceled.
@@ -28,6 +29,7 @@ const (
 type Grower struct {
 	Config
 
+	left      []shortQueue // from the last search
 	tried     map[attempt]time.Time
 	restUntil time.Time
 	revisions uint64 // of the definitions at the last search
@@ -43,42 +45,68 @@ type attempt struct {
 type shortQueue struct {
 	attempt
 	placed int // the replicas that it has
-	pinned bool
+	move   topology.QueueMove
 }
 
 // Run follows the policies until ctx ends.
 func (g *Grower) Run(ctx context.Context) error {
 	for {
+		every := growEvery
+		if len(g.left) > 0 {
+			every = growSoon
+		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.Next(growEvery):
+		case <-tick.Next(every):
 			g.step(ctx)
 		}
 	}
 }
 
-func (g *Grower) step(ctx context.Context) {
-	active, refusal := g.moving()
+// search fills g.left, unless the last search is still valid.
+func (g *Grower) search() {
 	var revisions uint64
 	g.Meta.View(func(t *topology.Topology) { revisions = t.Revisions() })
-	if refusal != nil || active >= movesAtOnce || (revisions == g.revisions && time.Now().Before(g.restUntil)) {
+	if revisions == g.revisions && time.Now().Before(g.restUntil) {
 		return
 	}
 	if g.tried == nil {
 		g.tried = make(map[attempt]time.Time)
 	}
 	maps.DeleteFunc(g.tried, func(_ attempt, at time.Time) bool { return time.Since(at) >= growRetry })
-	short := g.short()
-	if g.revisions, g.restUntil = revisions, time.Now(); len(short) == 0 {
+	g.left = g.short()
+	if g.revisions, g.restUntil = revisions, time.Now(); len(g.left) == 0 {
 		g.restUntil = g.restUntil.Add(growRest)
 	}
+}
+
+// unchanged reports whether a queue and its policy are as the search has found them.
+func (g *Grower) unchanged(found shortQueue) (yes bool) {
+	g.Meta.View(func(t *topology.Topology) {
+		q := t.QueueByID(found.queue)
+		yes = q != nil && q.Move() == found.move && policySize(t, q) == found.size
+	})
+	return yes
+}
+
+func policySize(t *topology.Topology, q *topology.Queue) int {
+	return min(policy.TargetSize(t.QueuePolicies(q)), meta.MaxReplicas)
+}
+
+func (g *Grower) step(ctx context.Context) {
+	active, refusal := g.moving()
+	if refusal != nil {
+		g.left = nil
+		return
+	}
+	if len(g.left) == 0 && active < movesAtOnce {
+		g.search()
+	}
 	unready := make(map[[2]int]bool) // by the wanted and the present number of replicas
-	for _, q := range short {
-		if active >= movesAtOnce || ctx.Err() != nil {
-			return
-		}
-		if unready[[2]int{q.size, q.placed}] {
+	for len(g.left) > 0 && active < movesAtOnce && ctx.Err() == nil {
+		q := g.left[0]
+		if g.left = g.left[1:]; unready[[2]int{q.size, q.placed}] || !g.unchanged(q) {
 			continue
 		}
 		to, err := g.target(ctx, q)
@@ -86,7 +114,7 @@ func (g *Grower) step(ctx context.Context) {
 			unready[[2]int{q.size, q.placed}] = true
 		} else {
 			active++
-			err = g.Start(ctx, q.queue, to, fmt.Sprintf("a policy sets target-group-size to %d", q.size), q.pinned)
+			err = g.Start(ctx, q.queue, to, fmt.Sprintf("a policy sets target-group-size to %d", q.size), q.move.Pinned)
 		}
 		if to != 0 || err != nil {
 			g.tried[q.attempt] = time.Now()
@@ -116,9 +144,9 @@ func (g *Grower) short() (found []shortQueue) {
 		}
 		g.Meta.View(func(t *topology.Topology) {
 			for _, q := range t.QueuesIn(from.ID) {
-				a := attempt{q.ID, min(policy.TargetSize(t.QueuePolicies(q)), meta.MaxReplicas)}
+				a := attempt{q.ID, policySize(t, q)}
 				if _, waits := g.tried[a]; a.size > has && !waits && !q.Move().Active && q.CheckMovable() == nil {
-					found = append(found, shortQueue{a, len(from.Target), q.Move().Pinned})
+					found = append(found, shortQueue{a, len(from.Target), q.Move()})
 				}
 			}
 		})

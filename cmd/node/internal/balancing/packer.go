@@ -50,21 +50,38 @@ func (p Packer) PlanPacking(ctx context.Context, selected func(*topology.Queue) 
 	}
 	loads := p.Loads(ctx)
 	var groups []plan.Group
+	targets, gained := make(map[queue.ID]uint64), make(map[uint64]int)
+	p.Meta.View(func(t *topology.Topology) {
+		for _, q := range t.MovingQueues() { // a moving queue counts for its target
+			m := q.Move()
+			gained[m.From]--
+			gained[m.To]++
+			if m.Reason == plan.PackReason && selected(q) {
+				targets[q.ID] = m.To
+			}
+		}
+	})
 	for _, info := range p.Meta.Groups() {
 		load, measured := loads[info.ID]
 		g := p.describe(info)
-		if g.High = load.Busy; !measured || g.Closed {
+		if g.High = load.Busy; g.Closed {
 			continue
 		}
 		p.Meta.View(func(t *topology.Topology) {
-			g.Count = t.CountIn(g.ID)
+			g.Count = t.CountIn(g.ID) + gained[g.ID]
 			for _, q := range t.QueuesIn(g.ID) {
+				if q.Move().Active {
+					continue
+				}
 				g.Queues = append(g.Queues, plan.Queue{ID: q.ID, Fixed: !selected(q) || q.CheckMovable() != nil || t.Settings(q).Deduplication.Enabled()})
 			}
 		})
+		if !measured && len(g.Queues) > 0 {
+			return nil, fmt.Errorf("cannot measure the load of queue group %d; try again when it has a leader", g.ID)
+		}
+		g.Closed = !measured
 		groups = append(groups, g)
 	}
-	targets := make(map[queue.ID]uint64)
 	for _, m := range plan.Pack(groups, p.QueuesPerGroup) {
 		targets[m.Queue] = m.To
 	}

@@ -152,7 +152,7 @@ func (a *Admin) choose(p *proposal, node meta.Node, r moveplan.Request) error {
 	}
 	count := cmp.Or(r.Replicas, replicaCount(p.from))
 	unsuitable := func(g meta.GroupInfo) bool {
-		return g.Preferred != node.ID || replicaCount(g) != count || (r.Separate && g.ID == p.from.ID)
+		return g.Preferred != node.ID || replicaCount(g) != count || g.Size < cmp.Or(r.Replicas, p.from.Size) || (r.Separate && g.ID == p.from.ID)
 	}
 	candidates := slices.DeleteFunc(slices.Clone(p.groups), unsuitable)
 	if len(candidates) == 0 {

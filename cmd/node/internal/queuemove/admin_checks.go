@@ -102,6 +102,8 @@ func (p *proposal) checkCount(requested int) error {
 		return p.refuse("queue group %d has a replica count of %d, not %d", p.to.ID, gets, requested)
 	case requested == 0 && gets < had:
 		return p.refuse("queue group %d would lower its replica count from %d to %d; pass --replicas %d to accept that", p.to.ID, had, gets, gets)
+	case p.to.Size < cmp.Or(requested, p.from.Size):
+		return p.refuse("queue group %d replaces only %d of its replicas if they are lost; choose another group", p.to.ID, p.to.Size)
 	case len(p.to.Replicas) < needed:
 		return p.refuse("it needs %d replicas, but the target group would have %d; start or add nodes, and try again", needed, len(p.to.Replicas))
 	}
