@@ -130,6 +130,9 @@ func cancelMove(c *call, queue string) error {
 	if m.State == moveplan.Failed {
 		return c.finished(err, "The queue stays in queue group %d: %s", m.From, m.Failure)
 	}
+	if m.State == moveplan.Completed {
+		return c.finished(err, "The queue has no move to cancel. Its latest move has completed, from queue group %d to %d.", m.From, m.To)
+	}
 	return c.finished(err, "The queue has no move to cancel.")
 }
 

@@ -16,6 +16,7 @@ import (
 const (
 	operatorReason = "requested by an operator"
 	oneReplicaRisk = "with one replica, the queue is unavailable while its node is down, and its messages are lost if that node's disk is lost"
+	twoReplicaRisk = "with two replicas, the queue is unavailable while either of their nodes is down; three survive a node failure"
 )
 
 // Placement is the part of the meta group that an Admin uses.
@@ -93,6 +94,8 @@ func (a *Admin) Move(ctx context.Context, vhost, name string, r moveplan.Request
 	}
 	if replicaCount(p.to) == 1 && replicaCount(p.from) > 1 {
 		plan.Warnings = append(plan.Warnings, oneReplicaRisk)
+	} else if replicaCount(p.to) == 2 && replicaCount(p.from) != 2 {
+		plan.Warnings = append(plan.Warnings, twoReplicaRisk)
 	}
 	return plan, nil
 }
