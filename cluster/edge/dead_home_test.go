@@ -43,6 +43,7 @@ func publishTo(t *testing.T, s *session, to confirm.Listener, tag uint64) {
 func TestEdgeFreesItsTransientQueueSessionsWhenTheHostNodeDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, log, home, gone := homeRig(t)
+		synctest.Wait() // until Run has started its own goroutines
 		before := runtime.NumGoroutine()
 		o, h := &confirmRecorder{results: make(map[uint64]error)}, &hold{}
 		s, err := e.session(home)
