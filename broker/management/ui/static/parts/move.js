@@ -8,22 +8,30 @@ import { ctl, inVHost } from "../lib/shell.js";
 import { ask } from "./dialog.js";
 import { Meter } from "./small.js";
 
+/** @typedef {Record<string, any>} Fields an object from the HTTP API, or the values of a form */
+
+/** @param {Fields} q */
 const movePath = (q) => path("warren", "queues", q.vhost, q.name, "move");
 
-/** The button that starts or cancels the move of a replicated queue. */
+/**
+ * The button that starts or cancels the move of a replicated queue.
+ * @param {{ q: Fields, done: () => void }} props
+ */
 export function MoveButton({ q, done }) {
-  const nodes = (cluster.value.nodes || []).filter((n) => n.running && !n.being_drained).map((n) => n.name);
+  /** @type {Fields[]} */
+  const members = cluster.value.nodes || [];
+  const nodes = members.filter((n) => n.running && !n.being_drained).map((n) => n.name);
   const move = () =>
     ask({
       title: `Move ${q.name}`, button: "Move",
       text: "The queue moves to a queue group that the node leads, and balancing leaves it there. Clients stay connected, and no other queue moves.",
       fields: [
         { name: "node", label: "Node", options: nodes, value: nodes.find((n) => n !== q.node) },
-        { name: "separate", label: "Leave the current queue group", type: "checkbox", when: (v) => v.node === q.node },
+        { name: "separate", label: "Leave the current queue group", type: "checkbox", when: (/** @type {Fields} */ v) => v.node === q.node },
         { name: "replicas", label: "Replicas", type: "number", hint: "Leave empty to keep the count. With one replica, the queue is unavailable while its node is down, and its messages are lost with that node's disk." },
       ],
-      command: (v) => ctl("move_queue", ...inVHost(q.vhost), q.name, v.node, ...(v.separate ? [["--separate"]] : []), ...(v.replicas ? [["--replicas", v.replicas]] : [])),
-      action: (v) => request("PUT", movePath(q), { node: v.node, separate: v.separate, replicas: v.replicas ? Number(v.replicas) : undefined }).then(done),
+      command: (/** @type {Fields} */ v) => ctl("move_queue", ...inVHost(q.vhost), q.name, v.node, ...(v.separate ? [["--separate"]] : []), ...(v.replicas ? [["--replicas", v.replicas]] : [])),
+      action: (/** @type {Fields} */ v) => request("PUT", movePath(q), { node: v.node, separate: v.separate, replicas: v.replicas ? Number(v.replicas) : undefined }).then(done),
     });
   const cancel = () =>
     ask({
@@ -36,7 +44,10 @@ export function MoveButton({ q, done }) {
     : html`<button type="button" disabled=${!nodes.length} onClick=${move}>Relocate</button>`;
 }
 
-/** The rows of a queue's details about its group and its latest move. */
+/**
+ * The rows of a queue's details about its group and its latest move.
+ * @param {Fields} queue
+ */
 export const moveFacts = ({ group, pinned, move: m }) => [
   group && ["Queue group", pinned ? `${group} (pinned)` : group],
   m?.state === "active" && ["Moving", html`<div>To queue group ${m.to_group}: ${m.reason}</div>
