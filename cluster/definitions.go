@@ -36,6 +36,8 @@ type DefinitionsConfig struct {
 	// preferred leader.
 	GroupSize   int
 	EnsureGroup func(ctx context.Context, size int) error
+	// Rebalance asks every node to transfer the groups that it leads to their preferred leaders. It may be nil.
+	Rebalance func(context.Context)
 	// Alive reports whether this node considers another node alive.
 	Alive func(serverID string) bool
 	// Locator is the default queue leader locator. Queue arguments and policies override it. Empty means client-local.
@@ -321,11 +323,12 @@ type groupChoice func(candidates, ledHere []uint64, groups []meta.GroupInfo) uin
 // Leaderless groups are skipped, because they may have permanently lost their majority.
 func (d *Definitions) placeBy(ctx context.Context, locator string, size int, choose groupChoice) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
+	mayWait := !anywhere && d.isFirstQueue(size)
 	retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: 100 * time.Millisecond}
 	for tries := 0; ; tries++ {
 		var all, served, led []uint64
 		own := false
-		here, groups := d.lastingLeadership(ctx, size, !anywhere && tries == 0), d.cfg.Meta.Groups()
+		here, groups := d.lastingLeadership(size), d.cfg.Meta.Groups()
 		for _, g := range groups {
 			if g.Size != size {
 				continue
@@ -349,7 +352,12 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 			led = served
 		}
 		if group = choose(led, here, groups); group != 0 {
-			return group, nil
+			if !mayWait {
+				return group, nil
+			}
+			d.awaitOwnGroup(ctx, size) // only now, because a new cluster may have had no groups or leaders at first
+			mayWait = false
+			continue
 		}
 		// Retry, because a new cluster has no groups yet and elections take time.
 		if !wait.Sleep(ctx, retry.Delay(tries)) {

@@ -12,30 +12,66 @@ import (
 // Any replica can win a group's election, and transfers the leadership to the preferred leader some seconds later. A queue that is placed
 // in such a group in the meantime would leave its client's node with the group.
 
-// firstLeadershipWait limits how long the first queue of a new cluster waits for this node to lead one of its own groups.
-const firstLeadershipWait = 2 * time.Second
+const (
+	// firstLeadershipWait limits how long the first queue of a new cluster waits for this node to lead one of its own groups.
+	firstLeadershipWait = 2 * time.Second
+	// rebalanceRetry is the interval between requests for that leadership. A leader ignores one until this node's replica has responded.
+	rebalanceRetry = 250 * time.Millisecond
+)
+
+// ownGroups returns the groups of the given size whose preferred leader is this node.
+func (d *Definitions) ownGroups(size int) []meta.GroupInfo {
+	return slices.DeleteFunc(slices.Clone(d.cfg.Meta.Groups()), func(g meta.GroupInfo) bool {
+		return g.Size != size || g.Preferred != d.cfg.Self.Node
+	})
+}
 
 // lastingLeadership returns the groups of the given size that this node leads as their preferred leader. If there is none, it returns all
 // groups that this node leads.
-func (d *Definitions) lastingLeadership(ctx context.Context, size int, mayWait bool) []uint64 {
+func (d *Definitions) lastingLeadership(size int) []uint64 {
+	led := d.cfg.Engines.Led()
+	var lasting []uint64
+	for _, g := range d.ownGroups(size) {
+		if slices.Contains(led, g.ID) {
+			lasting = append(lasting, g.ID)
+		}
+	}
+	if len(lasting) > 0 {
+		return lasting
+	}
+	return led
+}
+
+// isFirstQueue reports whether a queue of the given size would be the first replicated queue of a new cluster.
+func (d *Definitions) isFirstQueue(size int) bool {
 	d.mu.Lock()
-	mayWait = mayWait && size == d.cfg.GroupSize && d.cfg.Self.Epoch == 1 && len(d.queues) == 0
-	d.mu.Unlock()
-	for began := time.Now(); ; {
-		led, groups := d.cfg.Engines.Led(), d.cfg.Meta.Groups()
-		own := func(g meta.GroupInfo) bool { return g.Size == size && g.Preferred == d.cfg.Self.Node }
-		var lasting []uint64
-		for _, g := range groups {
-			if own(g) && slices.Contains(led, g.ID) {
-				lasting = append(lasting, g.ID)
-			}
+	defer d.mu.Unlock()
+	return size == d.cfg.GroupSize && d.cfg.Self.Epoch == 1 && len(d.queues) == 0
+}
+
+// awaitOwnGroup waits until this node leads one of its own groups, and asks their leaders to transfer them now. It leaves the caller at
+// least half of its remaining time.
+func (d *Definitions) awaitOwnGroup(ctx context.Context, size int) {
+	limit := firstLeadershipWait
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var requested time.Time
+	for {
+		own, led := d.ownGroups(size), d.cfg.Engines.Led()
+		if len(own) == 0 || slices.ContainsFunc(own, func(g meta.GroupInfo) bool { return slices.Contains(led, g.ID) }) {
+			return
 		}
-		if len(lasting) > 0 {
-			return lasting
+		if d.cfg.Rebalance != nil && time.Since(requested) >= rebalanceRetry && slices.ContainsFunc(own, d.hasLeader) {
+			requested = time.Now()
+			requesting, cancel := context.WithTimeout(ctx, rebalanceRetry) // a node that is down must not use up the wait
+			d.cfg.Rebalance(requesting)
+			cancel()
 		}
-		ledElsewhere := func(g meta.GroupInfo) bool { return own(g) && d.hasLeader(g) }
-		if !mayWait || !slices.ContainsFunc(groups, ledElsewhere) || time.Since(began) >= firstLeadershipWait || !wait.Sleep(ctx, 20*time.Millisecond) {
-			return led
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
+			return
 		}
 	}
 }

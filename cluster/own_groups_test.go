@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,6 +40,39 @@ func TestNewQueuesAvoidGroupsThatAreAboutToChangeTheirLeader(t *testing.T) {
 				began := time.Now()
 				if got, err := d.placeReplicated(t.Context(), "", 3, nil); got != c.want || err != nil || time.Since(began) != c.waits {
 					t.Errorf("group %d, %v after %v; want group %d after %v", got, err, time.Since(began), c.want, c.waits)
+				}
+			})
+		})
+	}
+}
+
+func TestFirstQueueGetsAGroupOfItsNodeHoweverTheElectionsGo(t *testing.T) {
+	for name, elected := range map[string]map[uint64]time.Duration{ // when node b wins each group's election
+		"both groups have a leader":     {},
+		"the node's own group has none": {2: time.Second},
+		"no group has one for long":     {1: 2 * firstLeadershipWait, 2: 2*firstLeadershipWait + time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began, requests := time.Now(), atomic.Int32{}
+				engines := &Engines{LeaderOf: func(group uint64) (string, bool) {
+					if time.Since(began) < elected[group] {
+						return "", true
+					}
+					return "b", true
+				}}
+				groups := []meta.GroupInfo{{ID: 1, Size: 3, Preferred: "b"}, {ID: 2, Size: 3, Preferred: "a"}}
+				d := NewDefinitions(DefinitionsConfig{
+					Self: leader.EdgeID{Node: "a", Epoch: 1}, Meta: grouped{definedHere{topology.New()}, groups},
+					Edge: edge.New(edge.Config{}), Engines: engines, GroupSize: 3,
+					Rebalance: func(context.Context) {
+						if requests.Add(1) == 2 { // the first request finds this node's replica behind
+							engines.add(2, 1, nil, nil)
+						}
+					},
+				})
+				if got, err := d.placeReplicated(t.Context(), "", 3, nil); got != 2 || err != nil {
+					t.Errorf("group %d, %v after %d requests; want group 2", got, err, requests.Load())
 				}
 			})
 		})

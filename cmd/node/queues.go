@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/deadletter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
@@ -55,6 +56,9 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 		ReplicateTransient: b.cfg.ReplicateTransient, Change: b.cluster.Meta.Change, QueuesPerGroup: b.cfg.QueuesPerGroup,
 		Route: func(vhost, exchange string, m *queue.Message) []queue.ID {
 			return deadletter.Queues(b.routes, vhost, exchange, m)
+		},
+		Rebalance: func(ctx context.Context) {
+			nodequery.Client{Broadcast: b.roster.AskAll, Logger: b.cfg.Logger}.Query(ctx, nodequery.Request{Kind: nodequery.Rebalance})
 		},
 		Stats: &b.stats,
 	})

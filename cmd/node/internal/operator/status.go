@@ -241,4 +241,9 @@ func sinceEpoch(t time.Time) int64 {
 }
 
 // Rebalance transfers the leadership of each group that this node leads to the group's preferred leader.
-func (r *Replication) Rebalance() { r.Host.Rebalance() }
+// Unlike Host.Rebalance, it leaves no request with a follower, which would act on it after its next election.
+func (r *Replication) Rebalance() {
+	for _, g := range r.Meta.Groups() {
+		r.Host.Transfer(g.ID, "")
+	}
+}
