@@ -5,10 +5,18 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+const (
+	// measureWait outlasts an election, and leaves half of an HTTP request's default timeout for starting the move.
+	measureWait  = 5 * time.Second
+	measureRetry = 200 * time.Millisecond
 )
 
 // proposal is a move that has not begun, with the state of the cluster against which it is checked.
@@ -129,11 +137,10 @@ func (a *Admin) checkGroups(ctx context.Context, p *proposal) error {
 
 // checkSpace includes the nodes that already have the queue, because they store it twice until the move has ended.
 func (a *Admin) checkSpace(ctx context.Context, p *proposal) error {
-	size, ok := a.Space.QueueBytes(ctx, p.queue.ID)
+	size, ok, spare := a.measure(ctx, p)
 	if !ok {
 		return p.refuse("its size is unknown, because the leader of queue group %d does not respond; try again", p.from.ID)
 	}
-	spare := a.Space.SpareBytes(ctx)
 	for _, id := range slices.Concat(p.to.Replicas, p.to.Target) {
 		name, needed := p.node(id).Name, size+p.incomingBytes(id)
 		switch has, known := spare[name]; {
@@ -146,6 +153,24 @@ func (a *Admin) checkSpace(ctx context.Context, p *proposal) error {
 		}
 	}
 	return nil
+}
+
+// measure returns the results of QueueBytes and SpareBytes. It waits for those that are missing only for a moment, as during an election.
+func (a *Admin) measure(ctx context.Context, p *proposal) (size uint64, ok bool, spare map[string]uint64) {
+	silent := func(id string) bool {
+		_, known := spare[p.node(id).Name]
+		return !known && a.Nodes.Alive(id)
+	}
+	for began := time.Now(); ; {
+		if !ok {
+			size, ok = a.Space.QueueBytes(ctx, p.queue.ID)
+		}
+		spare = a.Space.SpareBytes(ctx)
+		complete := ok && !slices.ContainsFunc(slices.Concat(p.to.Replicas, p.to.Target), silent)
+		if complete || time.Since(began) >= measureWait || !wait.Sleep(ctx, measureRetry) {
+			return size, ok, spare
+		}
+	}
 }
 
 // incomingBytes returns what the active moves have yet to copy to a node.
