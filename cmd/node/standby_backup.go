@@ -56,7 +56,7 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 		if err != nil {
 			return nil, time.Time{}, err
 		}
-		if err := copied.LimitIfDiverged(ctx, leaders, groups, b.queueGroupIDs()); err != nil {
+		if err := copied.LimitIfDiverged(ctx, leaders, groups, b.queueGroupIDs(), b.anyMoved(ids)); err != nil {
 			c.Close()
 			return nil, time.Time{}, err
 		}
@@ -72,6 +72,14 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 		c.SkipCopied(copied.Positions)
 		return originCapture{c, origin, &copied}, copied.RecoveryPoint, nil
 	}
+}
+
+// anyMoved reports whether a move of any of the queues has ever begun.
+func (b *builder) anyMoved(ids []queue.ID) (yes bool) {
+	b.cluster.Meta.View(func(t *topology.Topology) {
+		yes = slices.ContainsFunc(ids, func(id queue.ID) bool { q := t.QueueByID(id); return q != nil && q.Move().Number > 0 })
+	})
+	return yes
 }
 
 // positionsHandler returns the handler of standby.CallPositions.

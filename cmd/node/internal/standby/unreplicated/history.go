@@ -3,30 +3,67 @@ package unreplicated
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // PositionsAtFunc is round.Groups.PositionsAt.
 type PositionsAtFunc func(ctx context.Context, group uint64, copied lineage.Point) ([]round.QueuePosition, error)
 
+// compareTimeout limits the retries of LimitIfDiverged.
+const compareTimeout = 15 * time.Second
+
 // LimitIfDiverged calls LimitToSharedHistory, unless the existing groups have all history that was copied. In that case the call could only
-// add duplicates, because the messages of a queue that has moved since look like new ones.
-func (c *Copied) LimitIfDiverged(ctx context.Context, leaders round.Groups, groups, existing []uint64) error {
-	intact := func(group uint64) bool {
-		_, cut, err := inspect(ctx, leaders, group, c.history[group])
-		return err == nil && !cut.OtherHistory // a group that is down may have lost history too
-	}
-	for group := range c.history {
-		if group != 0 && (!slices.Contains(existing, group) || !intact(group)) {
-			return c.LimitToSharedHistory(ctx, leaders.PositionsAt, groups)
+// add duplicates, because the messages of a queue that has moved since look like new ones. moved says whether any of the queues has ever
+// moved. If so, every group must respond. Otherwise the call is harmless, and a group that is down does not prevent the backup.
+func (c *Copied) LimitIfDiverged(ctx context.Context, leaders round.Groups, groups, existing []uint64, moved bool) error {
+	diverged, err := c.diverged(ctx, leaders, existing)
+	if err != nil && moved {
+		retrying, cancel := context.WithTimeout(ctx, compareTimeout)
+		defer cancel()
+		for err != nil && wait.Sleep(retrying, freezePoll) {
+			var again error
+			if diverged, again = c.diverged(retrying, leaders, existing); again == nil || retrying.Err() == nil {
+				err = again // the timeout would blame whichever group came next
+			}
+		}
+		if err != nil {
+			return err
 		}
 	}
+	if diverged || err != nil {
+		return c.LimitToSharedHistory(ctx, leaders.PositionsAt, groups)
+	}
 	return nil
+}
+
+// diverged reports whether a group lacks history that was copied. It fails only if the groups that respond leave that open.
+func (c *Copied) diverged(ctx context.Context, leaders Groups, existing []uint64) (bool, error) {
+	var failure error
+	for _, group := range slices.Sorted(maps.Keys(c.history)) {
+		if group == 0 {
+			continue
+		}
+		if !slices.Contains(existing, group) {
+			return true, nil
+		}
+		_, cut, err := inspect(ctx, leaders, group, c.history[group])
+		if err == nil && cut.OtherHistory {
+			return true, nil
+		}
+		if err != nil && failure == nil {
+			failure = fmt.Errorf("cannot compare the history of queue group %d with the new primary's copy; "+
+				"start a majority of its replicas, or force its recovery: %w", group, err)
+		}
+	}
+	return false, failure
 }
 
 // LimitToSharedHistory lowers the positions of the queues in the given groups, which must be frozen. If this cluster was started from an

@@ -1,0 +1,58 @@
+package unreplicated
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+var errGroupDown = errors.New("no leader")
+
+// electingGroups has no leader in group 1 until a given time.
+type electingGroups struct {
+	round.Groups
+	until   time.Time
+	last    uint64 // the last index of every group
+	limited bool
+}
+
+func (g *electingGroups) Start(_ context.Context, group, _ uint64) (round.Capture, error) {
+	if group == 1 && time.Now().Before(g.until) {
+		return nil, errGroupDown
+	}
+	return capture{last: g.last}, nil
+}
+
+func (g *electingGroups) PositionsAt(context.Context, uint64, lineage.Point) ([]round.QueuePosition, error) {
+	g.limited = true
+	return nil, nil
+}
+
+func TestAGroupThatDoesNotRespondNeverDuplicatesAMovedQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		down           time.Duration
+		last           uint64
+		moved, limited bool
+		err            error
+	}{
+		"intact":                      {0, 5, true, false, nil},
+		"an election":                 {3 * time.Second, 5, true, false, nil},
+		"a group that stays down":     {time.Hour, 5, true, false, errGroupDown},
+		"another group lacks history": {time.Hour, 4, true, true, nil},
+		"no queue has moved":          {time.Hour, 5, false, true, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			groups := &electingGroups{until: time.Now().Add(c.down), last: c.last}
+			copied := Copied{history: map[uint64]lineage.Point{0: {Index: 9}, 1: {Index: 5}, 2: {Index: 5}}}
+			err := copied.LimitIfDiverged(t.Context(), groups, []uint64{2}, []uint64{1, 2}, c.moved)
+			if !errors.Is(err, c.err) || groups.limited != c.limited {
+				t.Errorf("%s: got %v, and positions lowered: %t", name, err, groups.limited)
+			}
+		})
+	}
+}
