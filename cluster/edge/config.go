@@ -120,6 +120,7 @@ type Edge struct {
 	targets     map[queue.ID]Target
 	forgets     uint64 // counts evictions from targets, so that a concurrent lookup does not cache a deleted queue again
 	detours     map[queue.ID]*detour
+	resends     map[queue.ID]resend
 	sessions    map[Target]*session
 	attachments map[Target]*attachment
 	ctx         context.Context // Run's context; nil before Run
@@ -139,6 +140,7 @@ func New(cfg Config) *Edge {
 		logger:      cfg.Logger,
 		targets:     make(map[queue.ID]Target),
 		detours:     make(map[queue.ID]*detour),
+		resends:     make(map[queue.ID]resend),
 		sessions:    make(map[Target]*session),
 		attachments: make(map[Target]*attachment),
 		ctx:         nil,

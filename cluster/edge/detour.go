@@ -2,6 +2,7 @@ package edge
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,7 +22,38 @@ type detour struct {
 	from   Target
 	parked *session
 	voided time.Time // when the old group last voided a batch, or zero
+	since  time.Time // when the old group voided the first of a series of attempts
 	sealed bool      // whether the old session's open batch has been closed
+}
+
+const (
+	// maxResendDelay limits the backoff for a group that keeps voiding a queue's batches.
+	maxResendDelay = 500 * time.Millisecond
+	// resendMemory is how long after a resend a voided batch continues the series.
+	resendMemory = time.Second
+)
+
+// resend records that a detour has ended in the group that had voided its batches.
+type resend struct {
+	to        Target
+	since, at time.Time // since is that of the detour
+}
+
+// resendDelay grows with the time for which the group has been voiding batches, so an ordinary hold stays at relocationRetry.
+func (d *detour) resendDelay() time.Duration {
+	return min(max(d.voided.Sub(d.since)/8, relocationRetry), maxResendDelay)
+}
+
+// noteVoided diverts a queue whose batch a group has voided. The caller holds mu.
+func (e *Edge) noteVoided(id queue.ID, by Target) {
+	d := e.divert(id, by)
+	if d.voided = time.Now(); d.since.IsZero() {
+		d.since = d.voided
+	}
+	if r := e.resends[id]; r.to == by && time.Since(r.at) < resendMemory {
+		d.since = r.since
+	}
+	delete(e.resends, id)
 }
 
 // route returns the target whose session takes a queue's publishes. A route always comes from the cache, so Edge.Relocated sees it.
@@ -80,7 +112,7 @@ func (s *session) resendVoided() (resent bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, id := range away {
-		e.divert(id, s.target).voided = time.Now()
+		e.noteVoided(id, s.target)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,7 +263,7 @@ func (e *Edge) endDetour(id queue.ID) {
 	e.mu.Lock()
 	d := e.detours[id]
 	// The old group may know of a move that this node's definitions lack, so it gets some time before the next attempt.
-	undecided := defined && to == d.from && !d.voided.IsZero() && (moving || time.Since(d.voided) < relocationRetry)
+	undecided := defined && to == d.from && !d.voided.IsZero() && (moving || time.Since(d.voided) < d.resendDelay())
 	if undecided || e.ended || e.forgets != forgets || !d.drained(e, id) {
 		e.mu.Unlock()
 		return
@@ -246,6 +278,10 @@ func (e *Edge) endDetour(id queue.ID) {
 		return
 	}
 	defer e.mu.Unlock()
+	maps.DeleteFunc(e.resends, func(_ queue.ID, r resend) bool { return time.Since(r.at) >= resendMemory })
+	if to == d.from && !d.voided.IsZero() {
+		e.resends[id] = resend{to, d.since, time.Now()}
+	}
 	e.targets[id] = to
 	e.sessionLocked(to).takeOver(d.parked, d.parked.takeUnsent(), false)
 }

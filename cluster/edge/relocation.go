@@ -18,7 +18,7 @@ import (
 const (
 	// relocationPoll is the least time between two checks of the moves in progress, and relocationRetry the most.
 	relocationPoll = 2 * time.Millisecond
-	// relocationRetry is also how long a refused request waits before it goes to the same group again.
+	// relocationRetry is also how long a refused request waits before it goes to the same group again. Publishes back off from there.
 	relocationRetry = 20 * time.Millisecond
 	// relocationPatience replaces relocationRetry for a subscription while the queue's move is active. It is also how long a subscription
 	// stays with the old group after the switch, so that the deliveries in transit arrive.
