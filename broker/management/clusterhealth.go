@@ -55,6 +55,8 @@ func completeReports(views []LocalView, nodes []Node) {
 func (s *groupAPI) assess(views []LocalView) *assessment {
 	plans, unused := s.nodes.Groups(), make(map[uint64]bool)
 	s.defs.View(func(t *topology.Topology) {
+		// No client depends on a new, empty group, so its first election is no outage.
+		plans = slices.DeleteFunc(slices.Clone(plans), func(plan GroupPlan) bool { return plan.New && t.CountIn(plan.ID) == 0 })
 		for _, plan := range plans { // such a group remains after its queues are deleted, and gets neither ordinary queues nor MQTT state
 			unused[plan.ID] = plan.BelowDefault && t.CountIn(plan.ID) == 0
 		}

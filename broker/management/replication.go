@@ -127,6 +127,7 @@ type GroupPlan struct {
 	Chosen    bool     // an operator has pinned Preferred until the next rebalance
 
 	BelowDefault bool // Size is below the default, so the group holds only queues that were declared with that size
+	New          bool // the group was just created on demand, and is still electing its first leader
 }
 
 // groupJSON is the status of a queue group.

@@ -155,8 +155,10 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 	login.Certified = b.endpoints.Management.HasCertificateFor
 	capture, cut := b.assembleCapture()
 	b.tunnels = inprocess.NewListener(c.Name)
+	newGroups := &operator.NewGroups{DefaultSize: b.cluster.Meta.Replicas()}
+	b.cluster.Meta.WatchGroups(newGroups.Note)
 	b.management, err = management.New(management.Config{
-		Nodes:    operator.Nodes{View: b.view, Name: c.Name, Meta: b.cluster.Meta, Roster: b.roster, MaintainSelf: b.Maintain},
+		Nodes:    operator.Nodes{View: b.view, Name: c.Name, Meta: b.cluster.Meta, Roster: b.roster, NewGroups: newGroups, MaintainSelf: b.Maintain},
 		Queues:   operator.NewQueues(b.queues(), b.view),
 		Replicas: operator.Replicas{Meta: b.cluster.Meta, Transports: b.cluster.Transports},
 		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Packer: balancing.Packer{Config: b.placing}},

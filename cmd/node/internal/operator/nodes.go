@@ -23,6 +23,7 @@ type Nodes struct {
 	Name         string
 	Meta         *meta.Meta
 	Roster       *roster.Roster
+	NewGroups    *NewGroups
 	MaintainSelf func(ctx context.Context, drained bool) error
 }
 
@@ -78,7 +79,7 @@ func (n Nodes) ForgetNode(ctx context.Context, name string, force bool) error {
 func (n Nodes) Groups() (list []management.GroupPlan) {
 	for _, g := range n.Meta.Groups() {
 		plan := management.GroupPlan{ID: g.ID, Preferred: security.NodeName(g.Preferred), Chosen: g.Chosen, Size: max(g.Size, len(g.Target))}
-		plan.MinSize, plan.BelowDefault = g.Size, plan.Size < n.Meta.Replicas()
+		plan.MinSize, plan.BelowDefault, plan.New = g.Size, plan.Size < n.Meta.Replicas(), n.NewGroups.has(g.ID)
 		for _, id := range g.Replicas {
 			plan.Replicas = append(plan.Replicas, security.NodeName(id))
 			if n.Meta.Replaced(id) {
