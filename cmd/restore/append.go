@@ -48,8 +48,8 @@ func (p *plan) warnOfExpiringQueues() {
 			continue
 		}
 		if expires := p.after.settings(q.Name).Expires; expires.Set && expires.N < lossHorizon.Milliseconds() {
-			p.warnings = append(p.warnings, fmt.Sprintf("%v expires with its messages if it is unused for %d ms, which can happen before the "+
-				"restore has ended; start its consumers first", q.Name, expires.N))
+			p.warnings = append(p.warnings, fmt.Sprintf("%v expires with its messages if it is unused for %d ms, which can happen before its "+
+				"messages are appended; start its consumers first", q.Name, expires.N))
 		}
 	}
 }
@@ -90,7 +90,7 @@ func makeAppendPlan(saved export, queues []restore.Queue, c cluster) (p plan) {
 			p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist; declare and bind it, and then run the command again", q.Name))
 		case status.State == restore.Missing:
 			if missing[q.Name], vhosts[q.VHost] = true, true; !isMQTTQueue(q.Name) {
-				p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist, so the restore declares it, without bindings", q.Name))
+				p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist, so it is declared without bindings", q.Name))
 			}
 		case status.State != restore.Empty && status.State != restore.Partial:
 			p.conflicts = append(p.conflicts, fmt.Sprintf("%v %s", q.Name, status.Reason))
@@ -109,7 +109,7 @@ func makeAppendPlan(saved export, queues []restore.Queue, c cluster) (p plan) {
 			p.definitions = append(p.definitions, d)
 		}
 		if d.list == "vhosts" && vhosts[d.vhost()] {
-			p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist, so the restore creates it, without permissions and policies", d))
+			p.warnings = append(p.warnings, fmt.Sprintf("%v does not exist, so it is created without permissions and policies", d))
 		}
 	}
 	p.risks = findRisks(&p, saved, c.export)

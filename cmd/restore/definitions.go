@@ -85,6 +85,12 @@ func (d definition) isParameter(component string) bool {
 	return d.list == "parameters" && d.text("component") == component
 }
 
+// fieldLabels has the words that precede a key field in definition.String.
+var fieldLabels = map[string]string{
+	"vhost": " in virtual host", "source": " from exchange", "destination_type": " to ", "routing_key": " with routing key",
+	"arguments": " and arguments", "typed_arguments": " and typed arguments",
+}
+
 // String returns an identifier for the object. It omits every field that may hold a secret.
 func (d definition) String() string {
 	var b strings.Builder
@@ -94,14 +100,13 @@ func (d definition) String() string {
 		}
 		b.WriteString(list.noun)
 		for _, field := range list.key {
-			if field == "vhost" {
-				b.WriteString(" in virtual host")
-			}
 			if field == "arguments" && d.isTypedBinding() {
-				b.WriteString(" typed")
 				field = "typed_arguments"
 			}
-			if s, ok := d.fields[field].(string); ok {
+			b.WriteString(fieldLabels[field])
+			if field == "destination_type" {
+				b.WriteString(d.text(field))
+			} else if s, ok := d.fields[field].(string); ok {
 				fmt.Fprintf(&b, " %q", s)
 			} else {
 				text, _ := json.Marshal(d.fields[field]) // cannot fail: the value was decoded from JSON

@@ -3,6 +3,7 @@ package restore
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // differences compares the definitions of a fenced cluster's backup with those that the new primary has after the restore. They include
@@ -17,7 +18,7 @@ func differences(saved, live export, added []definition, localUsers []string) (l
 		current[d.String()] = d
 	}
 	note := func(d definition, text string) {
-		if d.isCopied(localUsers) {
+		if d.isCopied(localUsers) && !d.isKept() {
 			list = append(list, fmt.Sprintf("%v %s", d, text))
 		}
 	}
@@ -50,4 +51,17 @@ func (d definition) isCopied(localUsers []string) bool {
 		return !slices.Contains([]string{"internal_cluster_id", "cluster_name", "cluster_tags"}, d.text("name"))
 	}
 	return true
+}
+
+// isKept reports whether the definition is a queue that a standby has set aside, or a binding to it. No operator has made that change, and
+// none could repeat it, because the name is reserved.
+func (d definition) isKept() bool {
+	const prefix = "amq.kept."
+	switch d.list {
+	case "queues":
+		return strings.HasPrefix(d.text("name"), prefix)
+	case "bindings":
+		return d.text("destination_type") == "queue" && strings.HasPrefix(d.text("destination"), prefix)
+	}
+	return false
 }

@@ -116,6 +116,28 @@ func TestDifferencesOmitWhatIsNotCopied(t *testing.T) {
 	}
 }
 
+func TestDifferencesOmitKeptQueuesAndLabelBindings(t *testing.T) {
+	const binding = `{"vhost":"/","source":"x","destination_type":"queue","routing_key":"k","arguments":{},"destination":`
+	saved, err := parseExport([]byte(`{"queues":[{"vhost":"/","name":"amq.kept.1.old"}]}`))
+	must(t, err)
+	live, err := parseExport([]byte(`{"queues":[{"vhost":"/","name":"amq.kept.2.q"}],"bindings":[` + binding + `"amq.kept.2.q"},` + binding + `"q"}]}`))
+	must(t, err)
+	want := []string{`binding from exchange "x" to queue "q" with routing key "k" and arguments {} in virtual host "/" exists only on the new primary`}
+	if got := differences(saved, live, nil, nil); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAppendWarningsSuitAFailback(t *testing.T) {
+	saved, err := parseExport([]byte(`{"vhosts":[{"name":"v"}],"queues":[{"vhost":"v","name":"q"}]}`))
+	must(t, err)
+	name := restore.Name{VHost: "v", Name: "q"}
+	p := makeAppendPlan(saved, []restore.Queue{{Name: name}}, cluster{queues: map[restore.Name]restore.Status{name: {State: restore.Missing}}})
+	if len(p.warnings) != 2 || strings.Contains(strings.Join(p.warnings, " "), "restore") {
+		t.Errorf("got %q, want two warnings that do not mention a restore", p.warnings)
+	}
+}
+
 func TestSubscriptionsReturnUnlessTheClientHasReconnected(t *testing.T) {
 	const (
 		queues  = `{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"mqtt-subscription-cqos1"}]`
@@ -189,7 +211,7 @@ func TestThePreviewOfAnAppendNamesExpiringQueuesAndMissingVirtualHosts(t *testin
 	r := &run{node: fullNode{}, queues: []restore.Queue{{Name: q}}, summary: &backup.Summary{}}
 	p, err := r.planAppend(t.Context(), saved, cluster{queues: map[restore.Name]restore.Status{q: {State: restore.Missing}}})
 	must(t, err)
-	if got := strings.Join(p.warnings, "\n"); !strings.Contains(got, "unused for 1000 ms") || !strings.Contains(got, "the restore creates it") {
+	if got := strings.Join(p.warnings, "\n"); !strings.Contains(got, "unused for 1000 ms") || !strings.Contains(got, "it is created without permissions") {
 		t.Errorf("the warnings are:\n%s", got)
 	}
 }
