@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/moveplan"
 )
 
 // Cluster provides the node names that appear in events.
@@ -141,9 +142,12 @@ func (r *Recorder) queueMoved(q *topology.Queue, in Cluster) {
 	m, f, key := q.Move(), queueFields(q), "queue.move.completed"
 	f["from_group"], f["to_group"], f["reason"] = int64(m.From), int64(m.To), m.Reason
 	f["leader"], f["members"] = in.Place(q)
-	if m.Active {
+	switch {
+	case m.Active:
 		key = "queue.move.started"
-	} else if m.Failure != "" {
+	case m.Failure == moveplan.CanceledByOperator:
+		key = "queue.move.canceled"
+	case m.Failure != "":
 		key, f["failure"] = "queue.move.failed", m.Failure
 	}
 	r.add(key, f)

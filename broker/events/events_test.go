@@ -83,6 +83,8 @@ func TestMoveEmitsItsStartAndItsEnd(t *testing.T) {
 		{topology.EndMove{ID: id, Number: 1, Group: 1, Failure: "full"}, "queue.move.failed", "failure:full"},
 		{topology.BeginMove{ID: id, From: 1, To: 2}, "queue.move.started", "from_group:1"},
 		{topology.EndMove{ID: id, Number: 2, Group: 2}, "queue.move.completed", "to_group:2"},
+		{topology.BeginMove{ID: id, From: 2, To: 1}, "queue.move.started", "from_group:2"},
+		{topology.EndMove{ID: id, Number: 3, Group: 2, Failure: "canceled by an operator"}, "queue.move.canceled", "to_group:1"},
 	} {
 		got := record(t, top, step.command)
 		if strings.Join(got.keys, " ") != step.want || !strings.Contains(strings.Join(got.texts, " "), step.field) {

@@ -117,6 +117,8 @@ func awaitMove(c *call, queue string, plan moveplan.Plan) error {
 		return &failure{code: exitUnavailable, text: "The move has ended, and another move of the queue has followed it. list_queues shows the queue's leader."}
 	case m.Number == plan.Number && m.State == moveplan.Failed:
 		return &failure{code: exitUnavailable, text: fmt.Sprintf("The move has failed, and the queue stays in queue group %d: %s", m.From, m.Failure)}
+	case m.Number == plan.Number && m.State == moveplan.Canceled:
+		return &failure{code: exitUnavailable, text: fmt.Sprintf("The move was canceled, and the queue stays in queue group %d.", m.From)}
 	}
 	return nil
 }
@@ -127,16 +129,18 @@ func cancelMove(c *call, queue string) error {
 		return replicaFailure(c, err, queue)
 	}
 	m, err := latestMove(c, queue)
-	if m.State == moveplan.Failed {
-		return c.finished(err, "The queue stays in queue group %d: %s", m.From, m.Failure)
-	}
-	if m.State == moveplan.Completed {
+	switch m.State {
+	case moveplan.Canceled:
+		return c.finished(err, "The move was canceled, and the queue stays in queue group %d.", m.From)
+	case moveplan.Failed:
+		return c.finished(err, "The move has already failed, and the queue stays in queue group %d: %s", m.From, m.Failure)
+	case moveplan.Completed:
 		return c.finished(err, "The queue has no move to cancel. Its latest move has completed, from queue group %d to %d.", m.From, m.To)
 	}
 	return c.finished(err, "The queue has no move to cancel.")
 }
 
-// moveSummary formats the column "move" of list_queues. It is empty unless the queue's latest move is active or has failed.
+// moveSummary formats the column "move" of list_queues. It is empty if the queue has never moved, or if its latest move has completed.
 func moveSummary(move any) string {
 	m, _ := move.(map[string]any)
 	copied, _ := m["copied_bytes"].(float64)
@@ -146,6 +150,8 @@ func moveSummary(move any) string {
 		return fmt.Sprintf("to group %s: %.0f%%", cell(m["to_group"]), 100*copied/max(total, 1))
 	case moveplan.Failed:
 		return fmt.Sprint("failed: ", m["failure"])
+	case moveplan.Canceled:
+		return "canceled"
 	}
 	return ""
 }

@@ -17,6 +17,7 @@ func TestMoveQueueReportsHowTheMoveEnded(t *testing.T) {
 		{`{"number":3,"state":"active","from_group":5}`, "--timeout=60", 0, "has moved to queue group 5"},
 		{`{"number":3,"state":"active","from_group":1}`, "--timeout=60", exitUnavailable, "another move"},
 		{`{"number":2,"state":"failed","from_group":1,"failure":"no progress"}`, "--timeout=60", exitUnavailable, "group 1: no progress"},
+		{`{"number":2,"state":"canceled","from_group":1}`, "--timeout=60", exitUnavailable, "was canceled"},
 		{`{"number":2,"state":"active"}`, "--no-wait", 0, "is moving to queue group 5"},
 	} {
 		dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -37,6 +38,7 @@ func TestMoveColumnShowsProgressOrFailure(t *testing.T) {
 	for want, move := range map[string]any{
 		"":                    nil,
 		"to group 5: 25%":     map[string]any{"state": "active", "to_group": 5.0, "copied_bytes": 1.0, "total_bytes": 4.0},
+		"canceled":            map[string]any{"state": "canceled"},
 		"failed: no progress": map[string]any{"state": "failed", "failure": "no progress"},
 	} {
 		if got := moveSummary(move); got != want {

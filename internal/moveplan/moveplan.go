@@ -27,8 +27,12 @@ type Plan struct {
 const (
 	Active    = "active"
 	Completed = "completed"
-	Failed    = "failed" // includes a canceled move
+	Failed    = "failed"
+	Canceled  = "canceled" // by an operator
 )
+
+// CanceledByOperator is the stored failure that marks a move as Canceled.
+const CanceledByOperator = "canceled by an operator"
 
 // Status describes a queue's latest move.
 type Status struct {

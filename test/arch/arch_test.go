@@ -25,7 +25,7 @@ var mayImport = map[string][]string{
 	"broker/queue":    {"broker/level"},
 	"broker/auth":     {"broker/auth", "broker/pattern", "broker/wire", "internal/erlang"},
 	"broker/pattern":  {"broker/pattern"},
-	"broker/events":   {"broker/auth", "broker/policy", "broker/topology"},
+	"broker/events":   {"broker/auth", "broker/policy", "broker/topology", "internal/moveplan"},
 	"broker/stats":    {},
 	"broker/quota":    {"broker/topology", "internal/inflight"},
 	"broker/selector": {"broker/selector", "broker/pattern"},

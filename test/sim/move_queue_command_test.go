@@ -154,13 +154,31 @@ func TestCanceledMoveLeavesTheQueueInItsGroup(t *testing.T) {
 		mustCall(t, m, http.MethodDelete, moveRoute("q"), "", http.StatusNoContent, nil)
 		c.Machines[2].SlowDisk(0)
 		time.Sleep(10 * time.Second)
-		if now := queuePlacementAt(t, m, "q"); now.Group != before.Group || now.Pinned || now.Move.Failure != "canceled by an operator" {
+		if now := queuePlacementAt(t, m, "q"); now.Group != before.Group || now.Pinned || now.Move.State != moveplan.Canceled || now.Move.Failure != "" {
 			t.Errorf("after the cancellation: %+v", now)
 		}
 		k := c.Connect("k", c.Machines[1])
 		k.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
 		if got := k.Deliveries(5, 10*time.Second); got != "1 2 3 4 5" {
 			t.Errorf("the queue has %q", got)
+		}
+	})
+}
+
+func TestTheGroupThatAMoveCreatesIsNotReportedAsLeaderless(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		fillForMove(c, "q")
+		mustCall(t, m, http.MethodPut, moveRoute("q"), `{"node":"n3","replicas":2}`, http.StatusOK, nil)
+		for began := time.Now(); queuePlacementAt(t, m, "q").Move.State != moveplan.Completed; time.Sleep(50 * time.Millisecond) {
+			var groups []struct {
+				ID    uint64
+				State string
+			}
+			mustCall(t, m, http.MethodGet, "/api/warren/groups", "", http.StatusOK, &groups)
+			if groups[0].State == "no leader" || time.Since(began) > 30*time.Second { // the worst state comes first
+				t.Fatalf("%v after the move began, the groups are %+v", time.Since(began), groups)
+			}
 		}
 	})
 }

@@ -156,6 +156,8 @@ func (w *worker) move(ctx context.Context, node int, queue, to string) (_ Outcom
 			return Unknown, detail + " is not the latest"
 		case q.Move.State == moveplan.Failed:
 			return Canceled, detail + ": " + q.Move.Failure
+		case q.Move.State == moveplan.Canceled:
+			return Canceled, detail + ": " + moveplan.CanceledByOperator
 		case q.Move.State == moveplan.Completed:
 			return Completed, detail
 		}

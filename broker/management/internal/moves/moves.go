@@ -145,9 +145,12 @@ func StatusOf(q *topology.Queue) *moveplan.Status {
 	s := &moveplan.Status{
 		Number: m.Number, State: moveplan.Completed, From: m.From, To: m.To, Reason: m.Reason, Failure: m.Failure, Copied: m.Copied, Total: m.Total,
 	}
-	if m.Active {
+	switch {
+	case m.Active:
 		s.State = moveplan.Active
-	} else if m.Failure != "" {
+	case m.Failure == moveplan.CanceledByOperator:
+		s.State, s.Failure = moveplan.Canceled, ""
+	case m.Failure != "":
 		s.State = moveplan.Failed
 	}
 	return s

@@ -109,7 +109,7 @@ func (a *Admin) Cancel(ctx context.Context, vhost, name string) error {
 	if a.Meta.View(func(t *topology.Topology) { q = t.Queue(vhost, name) }); q == nil || !q.Move().Active {
 		return nil
 	}
-	r, err := a.Meta.Apply(ctx, topology.EndMove{ID: q.ID, Number: q.Move().Number, Group: q.Group, Failure: "canceled by an operator"})
+	r, err := a.Meta.Apply(ctx, topology.EndMove{ID: q.ID, Number: q.Move().Number, Group: q.Group, Failure: moveplan.CanceledByOperator})
 	if err == nil && r.Queue != nil && r.Queue.Group != q.Group {
 		return refusal("cannot cancel the move of queue '%s' in vhost '%s': it has just completed; move the queue back instead", name, vhost)
 	}

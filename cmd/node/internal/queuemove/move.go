@@ -89,7 +89,7 @@ func (m *move) run(ctx context.Context) {
 			m.logger.Debug("cannot end the move of a queue; will retry", "error", err)
 			continue
 		case end.Failure != "":
-			m.logger.Warn("move of a queue canceled; the queue stays in its group", "reason", end.Failure)
+			m.logger.Warn("move of a queue failed; the queue stays in its group", "reason", end.Failure)
 		case r.Queue != nil && r.Queue.Group == m.plan.To:
 			m.logger.Info("queue moved", "reason", m.plan.Reason, "took", time.Since(began), "held_for", time.Since(m.held))
 		}

@@ -53,4 +53,5 @@ export const moveFacts = ({ group, pinned, move: m }) => [
   m?.state === "active" && ["Moving", html`<div>To queue group ${m.to_group}: ${m.reason}</div>
     ${m.total_bytes > 0 && html`<${Meter} value=${m.copied_bytes} most=${m.total_bytes} text=${`${bytes(m.copied_bytes)} of ${bytes(m.total_bytes)}`} plain />`}`],
   m?.state === "failed" && ["Latest move", `Failed: ${m.failure}`],
+  m?.state === "canceled" && ["Latest move", "Canceled"],
 ];
