@@ -47,6 +47,7 @@ func proofs() []proof {
 		{"sizing", "the memory of a queue, a binding, a channel, a consumer, an MQTT session and a connection (-n: thousands of each)", 10 * time.Minute, sizing},
 		{"retained", "1,000,000 retained MQTT topics: memory, an HTTP listing, and disk writes compared with queued messages (-n: hundreds of thousands)", 10 * time.Minute, retainedTopics},
 		{"backlog", "10,000,000 messages in one queue, then drained in order: memory, disk, drain rate, start (-n: millions)", 2 * time.Hour, backlog},
+		{"move", "a queue with 1,000,000 messages moves to another node while it is in use: no client waits more than 1 s, nothing is lost (-n: thousands)", 15 * time.Minute, queueMove},
 		{"spill", "10 GB in one non-durable queue, then drained in order: memory, disk, round trips on the same node (-n: GB)", time.Hour, spill},
 		{"backup", "5 GB backed up and restored under load, equal message for message: speed against the disk's, extra memory (-n: GB)", time.Hour, backupAndRestore},
 		{"standby", "a standby 80 ms away: lag and CPU at 2,000 msg/s, promotion with 10,000,000 messages, 5 GB with the link cut (-phase)", time.Hour, standbyPhases},
