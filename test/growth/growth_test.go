@@ -117,6 +117,7 @@ func visit(t *testing.T, size int, check func(t *testing.T, o *operation, repeat
 	t.Run("running", func(t *testing.T) {
 		s := start(t, dir, withXMPP)
 		s.xmpp.accept()
+		s.do("GET /api/whoami", nil) // the first node of a process compresses the UI before it responds, which must not count as the import
 		check(t, &operation{name: "import the site", class: total, run: func() { s.define(size) }}, false)
 		check(t, &operation{name: "connect the site's clients", class: total, run: func() { s.connect(size) }}, false)
 		check(t, &operation{name: "start the site's links", class: total, run: func() { s.addLinks(size) }}, false)
