@@ -11,7 +11,11 @@ import (
 )
 
 // Set holds the compiled policies or operator policies of one vhost. The zero Set is empty.
-type Set struct{ ranked []compiled }
+type Set struct {
+	ranked [][]compiled // in immutable, nonempty chunks, so that Replace shares all but those that it changes
+}
+
+const maxChunk = 64
 
 type compiled struct {
 	policy  *Policy
@@ -38,24 +42,77 @@ func NewSet(policies []*Policy) Set { return NewSetAt(level.Known, policies) }
 
 // NewSetAt is like NewSet, but uses the pattern rules of the given cluster level.
 func NewSetAt(cluster uint64, policies []*Policy) Set {
-	s := Set{ranked: make([]compiled, 0, len(policies))}
+	return Set{slices.Collect(slices.Chunk(compileRanked(cluster, policies), maxChunk))}
+}
+
+func compileRanked(cluster uint64, policies []*Policy) []compiled {
+	ranked := make([]compiled, 0, len(policies))
 	for _, p := range policies {
 		if re, err := compileAt(cluster, p.Pattern); err == nil {
-			s.ranked = append(s.ranked, compiled{p, re, literalPrefix(p.Pattern), p.kinds()})
+			ranked = append(ranked, compiled{p, re, literalPrefix(p.Pattern), p.kinds()})
 		}
 	}
-	slices.SortFunc(s.ranked, func(a, b compiled) int { return byRank(a.policy, b.policy) })
-	return s
+	slices.SortFunc(ranked, func(a, b compiled) int { return byRank(a.policy, b.policy) })
+	return ranked
 }
 
 // Replace returns a copy of s with now in place of old, and compiles only now. Either may be nil. s must have been built at this cluster level.
 func (s Set) Replace(cluster uint64, old, now *Policy) Set {
-	ranked := slices.DeleteFunc(append(make([]compiled, 0, len(s.ranked)+1), s.ranked...), func(c compiled) bool { return c.policy == old })
-	if now == nil {
-		return Set{ranked}
+	s.ranked = append(make([][]compiled, 0, len(s.ranked)+1), s.ranked...)
+	if old != nil {
+		s.remove(old)
 	}
-	at, _ := slices.BinarySearchFunc(ranked, now, func(c compiled, p *Policy) int { return byRank(c.policy, p) })
-	return Set{slices.Insert(ranked, at, NewSetAt(cluster, []*Policy{now}).ranked...)}
+	if now != nil {
+		for _, c := range compileRanked(cluster, []*Policy{now}) {
+			s.insert(c)
+		}
+	}
+	return s
+}
+
+func (s *Set) remove(p *Policy) {
+	for i, chunk := range s.ranked {
+		if at := slices.IndexFunc(chunk, func(c compiled) bool { return c.policy == p }); at >= 0 {
+			s.setChunk(i, slices.Concat(chunk[:at], chunk[at+1:]))
+			return
+		}
+	}
+}
+
+func (s *Set) insert(added compiled) {
+	if len(s.ranked) == 0 {
+		s.ranked = append(s.ranked, []compiled{added})
+		return
+	}
+	compare := func(c compiled, p *Policy) int { return byRank(c.policy, p) }
+	allButLast := s.ranked[:len(s.ranked)-1]
+	i, _ := slices.BinarySearchFunc(allButLast, added.policy, func(chunk []compiled, p *Policy) int { return compare(chunk[len(chunk)-1], p) })
+	chunk := s.ranked[i]
+	at, _ := slices.BinarySearchFunc(chunk, added.policy, compare)
+	s.setChunk(i, slices.Concat(chunk[:at], []compiled{added}, chunk[at:]))
+}
+
+// setChunk replaces a chunk. It drops an empty one, and splits one that is too long.
+func (s *Set) setChunk(i int, chunk []compiled) {
+	switch half := len(chunk) / 2; {
+	case len(chunk) == 0:
+		s.ranked = slices.Delete(s.ranked, i, i+1)
+	case len(chunk) > maxChunk:
+		s.ranked = slices.Replace(s.ranked, i, i+1, chunk[:half], chunk[half:])
+	default:
+		s.ranked[i] = chunk
+	}
+}
+
+// all yields the policies from the highest rank to the lowest.
+func (s Set) all(yield func(*compiled) bool) {
+	for _, chunk := range s.ranked {
+		for i := range chunk {
+			if !yield(&chunk[i]) {
+				return
+			}
+		}
+	}
 }
 
 func byRank(a, b *Policy) int {
@@ -74,8 +131,8 @@ func compileAt(cluster uint64, expression string) (*pattern.Pattern, error) {
 
 // Match returns the effective policy for a queue or exchange, or nil. The highest priority wins. On a tie, the name that sorts first wins.
 func (s Set) Match(k Kind, name string) *Policy {
-	for i := range s.ranked {
-		if c := &s.ranked[i]; c.matches(k, name) {
+	for c := range s.all {
+		if c.matches(k, name) {
 			return c.policy
 		}
 	}
@@ -116,7 +173,7 @@ func KindOf(args map[string]any) Kind {
 
 // MatchAll returns every policy that matches a queue or exchange. The first is the result of Match, and overrides the others.
 func (s Set) MatchAll(k Kind, name string) (list []*Policy) {
-	for _, c := range s.ranked {
+	for c := range s.all {
 		if c.matches(k, name) {
 			list = append(list, c.policy)
 		}

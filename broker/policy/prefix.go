@@ -7,8 +7,8 @@ func (s Set) Prefix() string {
 	if len(s.ranked) == 0 {
 		return ""
 	}
-	prefix := s.ranked[0].prefix
-	for _, c := range s.ranked[1:] {
+	prefix := s.ranked[0][0].prefix
+	for c := range s.all {
 		for !strings.HasPrefix(c.prefix, prefix) {
 			prefix = prefix[:len(prefix)-1]
 		}

@@ -61,7 +61,7 @@ var metaGroup = declarations{
 	"topology.effectivePolicies": {derived("user operator")},
 	"topology.rules":             {stored("byName"), derived("set")},
 	"policy.Policy":              {stored("Name Pattern ApplyTo Priority Definition")},
-	"policy.Set":                 {derived("ranked")},
+	"policy.Set":                 {derived("ranked")}, // equal sets have equal chunks only if they never had over 64 policies
 	"policy.compiled":            {derived("policy prefix kinds"), local("pattern")},
 	"topology.parameterKey":      {stored("vhost component name")},
 	"topology.Parameter":         {stored("VHost Component Name Value")},
