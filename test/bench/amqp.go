@@ -24,8 +24,9 @@ const (
 
 // amqpCluster implements the part of Cluster that Warren and RabbitMQ have in common.
 type amqpCluster struct {
-	set       *cluster.Set
-	queueType string
+	set        *cluster.Set
+	queueType  string
+	oneReplica bool
 }
 
 func (c amqpCluster) Processes() *cluster.Set { return c.set }
@@ -35,7 +36,7 @@ func (c amqpCluster) Connect(node int) (Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	client.queueType = c.queueType
+	client.queueType, client.oneReplica = c.queueType, c.oneReplica
 	return client, nil
 }
 
@@ -65,6 +66,7 @@ type amqpClient struct {
 	conn        *amqp.Connection
 	ch          *amqp.Channel
 	queueType   string
+	oneReplica  bool
 	prefetchSet bool
 }
 
@@ -74,8 +76,11 @@ func (c *amqpClient) Declare(_ context.Context, t Topology, queue int) error {
 			return fmt.Errorf("declare exchange %s: %w", t.Name, err)
 		}
 	}
-	name := t.Queue(queue)
-	if _, err := c.ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": c.queueType}); err != nil {
+	name, args := t.Queue(queue), amqp.Table{"x-queue-type": c.queueType}
+	if c.oneReplica {
+		args["x-quorum-initial-group-size"] = 1
+	}
+	if _, err := c.ch.QueueDeclare(name, true, false, false, false, args); err != nil {
 		return fmt.Errorf("declare queue %s: %w", name, err)
 	}
 	for _, key := range t.Bindings(queue) {

@@ -3,13 +3,14 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Nodes is the size of a cluster and the number of replicas of a replicated queue, except in the Single setup.
+// Nodes is the size of a cluster and the number of replicas of a replicated queue, unless the setup or the broker specifies another.
 const Nodes = 3
 
 // Prefetch is the number of unacknowledged messages that a consumer may hold.
@@ -24,14 +25,20 @@ const (
 	IDBefore   = "before"
 	IDWarren   = "warren"
 	IDFloor    = "floor" // not a broker: the least that a replicated commit costs (see package floor)
+
+	IDOneReplica = "one-replica" // Warren with queues that have one replica
+	IDSevenNodes = "seven-nodes" // Warren on seven nodes, with queues that have three replicas
 )
 
 // BrokerIDs returns all broker IDs, in the order of the tables' columns.
 func BrokerIDs() []string {
-	return []string{IDClassic, IDRabbitMQ, IDNATSSync, IDNATS, IDBefore, IDWarren, IDFloor}
+	return []string{IDClassic, IDRabbitMQ, IDNATSSync, IDNATS, IDBefore, IDWarren, IDOneReplica, IDSevenNodes, IDFloor}
 }
 
 func isNATS(broker string) bool { return broker == IDNATS || broker == IDNATSSync }
+
+// IsWarrenVariant reports whether a broker is the measured build of Warren in another configuration.
+func IsWarrenVariant(broker string) bool { return broker == IDOneReplica || broker == IDSevenNodes }
 
 // Broker is a broker under test. The results have one column per broker.
 type Broker struct {
@@ -114,6 +121,8 @@ type Topology struct {
 	NoConsumer bool // the queues will have no consumers
 	Protocol   Protocol
 	QoS        uint8 // MQTT QoS level
+	Nodes      int   // number of nodes through which the queues are declared; 0 means the constant Nodes
+	AnyLeader  bool  // the broker may place a queue's leader on any node
 }
 
 // Queue returns the name of a queue.
@@ -140,8 +149,10 @@ func (t Topology) address(queue int) string {
 	return t.Queue(queue)
 }
 
-// Leader returns the node that must lead a queue.
-func (t Topology) Leader(queue int) int { return queue % Nodes }
+// Leader returns the node through which a queue is declared. That node must lead the queue, unless AnyLeader is set.
+func (t Topology) Leader(queue int) int { return queue % t.nodes() }
+
+func (t Topology) nodes() int { return cmp.Or(t.Nodes, Nodes) }
 
 // Bindings returns the binding keys of a queue. They are also valid NATS subjects.
 func (t Topology) Bindings(queue int) []string {

@@ -14,7 +14,7 @@ const (
 	DefaultHeadlineRounds = 9
 )
 
-// steadyWorkloads returns the workloads of the main run that are not patterns or streams.
+// steadyWorkloads returns the workloads of the main run that are not patterns, streams or manyQueuesWorkloads.
 func steadyWorkloads(duration time.Duration) []Workload {
 	all := []Workload{
 		{Name: "idle", Kind: Idle, OnNATS: true},
@@ -50,10 +50,10 @@ func steadyWorkloads(duration time.Duration) []Workload {
 // AllWorkloads returns every workload of the main run, in every setup that it supports.
 func AllWorkloads(duration time.Duration) (all []Workload) {
 	for _, setup := range Setups() {
-		for _, w := range slices.Concat(patternWorkloads(duration), steadyWorkloads(duration), StreamWorkloads()) {
+		for _, w := range slices.Concat(patternWorkloads(duration), steadyWorkloads(duration), manyQueuesWorkloads(duration), StreamWorkloads()) {
 			// The other workloads place queues or clients on three nodes.
 			fitsOneNode := w.Kind == Pattern || w.Kind == Stream || (w.Queues == 1 && !w.Apart)
-			if (setup != Single || fitsOneNode) && (setup != Cloud || w.Kind != Stream) {
+			if (setup != Single || fitsOneNode) && (setup != Cloud || w.Kind != Stream) && (setup == Local || !w.UsesEveryNode()) {
 				w.Setup = setup
 				all = append(all, w)
 			}
@@ -84,7 +84,14 @@ func (w Workload) key() Key { return Key{w.Name, w.Setup, w.Clients} }
 
 // measuredOn reports whether a broker runs the workload.
 func (w Workload) measuredOn(broker string) bool {
+	if w.Kind == ScaleOut {
+		return broker == IDWarren || broker == IDSevenNodes
+	}
 	switch broker {
+	case IDSevenNodes:
+		return false
+	case IDOneReplica:
+		return w.Kind == ManyQueues
 	case IDFloor:
 		return w.key() == Key{"confirm-each", Local, 1}
 	case IDNATS, IDNATSSync:

@@ -123,12 +123,14 @@ func PublishCurves(root string, r *Report) error {
 		}
 	}
 	r = r.withoutBefore()
-	page, images := sections{}, map[string]string{}
-	const sampling = "- **Samples:** 1 per point, with %g s of load. A broker has %g s to grow from one point to the next.\n"
-	page["curves"] = r.setup() + fmt.Sprintf(sampling, r.Duration.Seconds(), r.StepLimit.Seconds())
+	images := map[string]string{}
+	const sampling = "- **Samples:** 1 per point, with %g s of load. A broker has %g s to grow from one point to the next.\n" +
+		"\nA cross marks where a broker stopped, and the table below each plot shows each broker's last point.\n"
+	text := r.setup() + fmt.Sprintf(sampling, r.Duration.Seconds(), r.StepLimit.Seconds())
 	for _, curve := range Curves() {
-		page[curve] = imageLink(curve, curveTitles[curve].plot) + "\n" + r.CurveTable(curve)
+		title := curveTitles[curve].plot
+		text += "\n#### " + title + "\n\n" + imageLink(curve, title) + "\n" + r.CurveTable(curve)
 		images[curve] = r.plot(curve).svg()
 	}
-	return write(root, map[string]sections{referencePage: page}, images)
+	return write(root, map[string]sections{referencePage: {"curves": text}}, images)
 }

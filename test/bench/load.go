@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// maxConsumerConnections limits the consumers' connections. It is a multiple of Nodes, so all queues on one connection share a leader.
-const maxConsumerConnections = 4 * Nodes
+// consumerConnectionsPerNode limits the consumers' connections. All queues on one connection were declared through its node.
+const consumerConnectionsPerNode = 4
 
 // load holds the connected publishers and consumers of a workload.
 type load struct {
@@ -84,7 +84,11 @@ func (l *load) connectPublishers(c Cluster) error {
 }
 
 func (l *load) connectConsumers(ctx context.Context, c Cluster) error {
-	clients := make([]Messenger, min(l.topology.Queues, maxConsumerConnections))
+	perNode := consumerConnectionsPerNode
+	if l.workload.UsesEveryNode() {
+		perNode = 1
+	}
+	clients := make([]Messenger, min(l.topology.Queues, perNode*l.topology.nodes()))
 	for i := range clients {
 		var err error
 		if clients[i], err = l.connect(c, i, 2, l.topology.id(i)); err != nil {
@@ -174,6 +178,14 @@ func (l *load) drain(ctx context.Context) error {
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// count returns the number of messages that share the measured cost. No messages may be in flight.
+func (l *load) count() int64 {
+	if l.workload.UsesEveryNode() {
+		return l.confirmed.Load()
+	}
+	return max(l.confirmed.Load(), l.delivered.Load())
 }
 
 // reset clears the statistics. No messages may be in flight.

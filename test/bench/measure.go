@@ -40,7 +40,10 @@ func (s *session) measure(ctx context.Context, w Workload) (Result, error) {
 
 // sample runs one workload on new queues. After an error, the cluster must not be used again.
 func (s *session) sample(ctx context.Context, broker string, w Workload) (r Result, err error) {
-	if c, ok := s.Cluster.(rabbitMQCluster); ok {
+	switch c := s.Cluster.(type) {
+	case rabbitMQCluster:
+		s.Cluster = c.withQueuesOf(broker)
+	case warrenCluster:
 		s.Cluster = c.withQueuesOf(broker)
 	}
 	s.broker, s.samples = broker, s.samples+1
@@ -60,6 +63,9 @@ func (s *session) sample(ctx context.Context, broker string, w Workload) (r Resu
 			return s.measureIdleClients(ctx, &r)
 		}
 		t := w.topology()
+		if w.UsesEveryNode() {
+			t.Nodes, t.AnyLeader = len(s.Processes().Nodes), true
+		}
 		if err := s.declare(ctx, t); err != nil {
 			return err
 		}
@@ -128,7 +134,7 @@ func (s *session) measureLoad(ctx context.Context, l *load, duration time.Durati
 	if err != nil {
 		return err
 	}
-	if r.Count = max(l.confirmed.Load(), l.delivered.Load()); r.Count == 0 {
+	if r.Count = l.count(); r.Count == 0 {
 		return fmt.Errorf("no message was published in %v; use a longer duration", duration)
 	}
 	r.CPU, r.ClientCPU = micros(cpuAfter-cpuBefore)/float64(r.Count), micros(client)/float64(r.Count)

@@ -41,10 +41,14 @@ func openPool(setup Setup, progress io.Writer) (p *pool, err error) {
 	return p, err
 }
 
-// clusterID names the cluster that a broker runs on. Classic and quorum queues share one.
+// clusterID names the cluster that a broker runs on. Classic and quorum queues share one, and so do Warren's queues with one and three
+// replicas.
 func clusterID(broker string) string {
-	if broker == IDClassic {
+	switch broker {
+	case IDClassic:
 		return IDRabbitMQ
+	case IDOneReplica:
+		return IDWarren
 	}
 	return broker
 }
@@ -55,17 +59,20 @@ func (p *pool) start(ctx context.Context, b Broker) (err error) {
 		return nil
 	}
 	var s subject
-	began := time.Now()
+	began, setup := time.Now(), p.setup
+	if b.ID == IDSevenNodes {
+		setup = sevenNodes
+	}
 	if b.ID == IDFloor {
 		s, err = startFloor()
 	} else {
-		s, err = startSession(ctx, b, p.setup, p.profile)
+		s, err = startSession(ctx, b, setup, p.profile)
 	}
 	if err != nil {
 		return err
 	}
 	p.running[clusterID(b.ID)] = s
-	fmt.Fprintf(p.progress, "cluster %s (%s) started in %.1f s\n", clusterID(b.ID), p.setup, time.Since(began).Seconds())
+	fmt.Fprintf(p.progress, "cluster %s (%s) started in %.1f s\n", clusterID(b.ID), setup, time.Since(began).Seconds())
 	return nil
 }
 

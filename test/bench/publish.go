@@ -33,7 +33,7 @@ func Publish(root string, r *Report) error {
 	if r.Duration < DefaultDuration {
 		return fmt.Errorf("the run has samples of %v; publish a run with at least %v", r.Duration, DefaultDuration)
 	}
-	brokers := []string{IDWarren, IDRabbitMQ, IDClassic, IDFloor}
+	brokers := []string{IDWarren, IDOneReplica, IDSevenNodes, IDRabbitMQ, IDClassic, IDFloor}
 	for _, b := range r.Brokers { // NATS is optional
 		brokers = append(brokers, b.ID)
 	}

@@ -14,10 +14,12 @@ func (r *Report) pages() (pages map[string]sections, images map[string]string) {
 	withoutNATS := *r // NATS runs few of the headline workloads
 	withoutNATS.Brokers = slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return isNATS(b.ID) })
 	page := sections{
-		"setup":    r.setup() + r.sampling(),
-		"headline": withoutNATS.table(r.headlineRows(), row.title),
-		"floor":    r.floorTable(),
-		"slower":   r.slowerTable(),
+		"setup":       r.setup() + r.sampling(),
+		"headline":    withoutNATS.table(r.headlineRows(), row.title),
+		"floor":       r.floorTable(),
+		"many-queues": r.manyQueuesTable(),
+		"scale-out":   r.scaleOutTable(row.title),
+		"slower":      r.slowerTable(),
 	}
 	images = map[string]string{}
 	for name, c := range r.charts() {
@@ -90,7 +92,7 @@ func (r *Report) slowerTable() string {
 	lines := [][]string{{"Workload", "Figure", "Warren vs. the brokers that beat it"}}
 	compared := func(row row, broker string) bool {
 		isMain := row.first || row.figure.title == confirmP50.title || row.figure.title == memory.title
-		return broker == IDRabbitMQ || (broker != IDFloor && isMain)
+		return broker == IDRabbitMQ || (broker != IDFloor && !IsWarrenVariant(broker) && isMain)
 	}
 	for _, row := range r.rows(func(row) bool { return true }) {
 		var losses []string
@@ -109,14 +111,14 @@ func (r *Report) slowerTable() string {
 	return markdownTable(lines, 3)
 }
 
-// charts returns the charts of the benchmark page, by name. Together they show the first figure of every workload.
+// charts returns the charts of the benchmark page, by name. Together they show the first figure of every workload that RabbitMQ runs.
 func (r *Report) charts() map[string]ratioChart {
 	charts := map[string]ratioChart{
 		"patterns": {title: "Warren against RabbitMQ in everyday patterns with one client"},
 		"steady":   {title: "Warren against RabbitMQ under steady load"},
 		"setups":   {title: "Warren against RabbitMQ with more clients, with cloud latencies, and on one node"},
 	}
-	for _, row := range r.rows(func(row row) bool { return row.first }) {
+	for _, row := range r.rows(func(row row) bool { return row.first && row.kind != ScaleOut }) {
 		name, label := "steady", row.title()
 		switch {
 		case row.key.Setup != Local || row.key.Clients > 1:

@@ -85,9 +85,9 @@ func addSamples(r *Report, w Workload, broker string, speed float64) {
 // completeRun returns a default run in which Warren loses only one pattern and one stream workload.
 func completeRun() *Report {
 	r := &Report{Mode: ModeTable, Rounds: 3, HeadlineRounds: 5, Duration: DefaultDuration}
-	r.Brokers = brokers(IDClassic, IDRabbitMQ, IDWarren, IDFloor)
+	r.Brokers = brokers(IDClassic, IDRabbitMQ, IDWarren, IDOneReplica, IDSevenNodes, IDFloor)
 	for _, w := range DefaultWorkloads(0) {
-		speeds := map[string]float64{IDClassic: 2, IDRabbitMQ: 1, IDWarren: 4, IDFloor: 5}
+		speeds := map[string]float64{IDClassic: 2, IDRabbitMQ: 1, IDWarren: 4, IDOneReplica: 10, IDSevenNodes: 2.5, IDFloor: 5}
 		switch w.Name {
 		case "get-ack":
 			speeds[IDClassic] = 16
@@ -113,12 +113,21 @@ func TestOneRunGeneratesThePageTheTablesAndTheReadme(t *testing.T) {
 			"| Replay a stream, 1 KiB | CPU ns per message | RabbitMQ stream: 0.50x (0.50–0.50) | "+
 			"| Replay a stream, 1 KiB | Messages/s | RabbitMQ stream: 0.50x (0.50–0.50) | <!-- end generated: slower",
 		"](../images/bench-patterns.svg)",
+		"| classic | rabbitmq | warren | one-replica | Warren vs. classic | Warren vs. quorum | One replica vs. classic |",
+		"| Fanout to 12 queues, 64 KiB | CPU µs per publish | 200 ±0% | 400 ±0% | 100 ±0% | 40.0 ±0% "+
+			"| 2.0x (2.0–2.0) | 4.0x (4.0–4.0) | 5.0x (5.0–5.0) | <!-- end generated: many-queues",
+		"| 60 queues, 100 unconfirmed | CPU µs per publish | 100 ±0% | 160 ±0% | 1.60x (1.60–1.60) | <!-- end generated: scale-out",
 	)
 	checkContains(t, readFile(t, root, readme), "| Saturated, 1 KiB | CPU µs per message | 100 | 4.0x (4.0–4.0) | 2.0x (2.0–2.0) |")
 	checkContains(t, readFile(t, root, referencePage),
 		"| `commit-each`, 32 clients | Operations/s | 200 ±0% | 100 ±0% | 400 ±0% |",
 		"### Streams on 3 nodes | Workload | Figure | RabbitMQ stream | warren | Warren vs. RabbitMQ |",
+		"### Many queues on 3 nodes", "| `60-queues` | Publishes/s | 200 ±0% | 100 ±0% | 400 ±0% | 1,000 ±0% |",
+		"### Warren on 3 and 7 nodes", "| `scale-out` | CPU µs per publish | 100 ±0% | 160 ±0% | 1.60x (1.60–1.60) |",
 	)
+	if n := strings.Count(readImage(t, root, "steady"), ">60 queues, 100 unconfirmed (CPU)<"); n != 1 {
+		t.Errorf("the chart has %d rows for 60 queues, want 1", n)
+	}
 	checkContains(t, readImage(t, root, "patterns"), ">Get and acknowledge<")
 	checkContains(t, readImage(t, root, "steady"), ">Saturated, 1 KiB (CPU)<", ">Delivery with auto-ack (latency)<")
 	checkContains(t, readImage(t, root, "setups"), ", cloud profile<", ", 1 node<", ", 32 clients<")
@@ -147,6 +156,8 @@ func TestPublishRefusesARunThatCannotBeTrusted(t *testing.T) {
 		"2 of 3 samples":   func(r *Report) { r.Samples = r.Samples[:len(r.Samples)-1] },
 		"5 of 6 samples":   func(r *Report) { r.HeadlineRounds++ },
 		"on classic":       without(IDClassic),
+		"on one-replica":   without(IDOneReplica),
+		"on seven-nodes":   without(IDSevenNodes),
 		"on floor":         without(IDFloor),
 		"on nats":          func(r *Report) { r.Brokers = append(r.Brokers, brokers(IDNATS)...) },
 		"workload fanout ": func(r *Report) { r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: "fanout"}) },

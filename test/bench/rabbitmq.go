@@ -35,7 +35,7 @@ func RabbitMQ(id, prefix, version string, listeners Listeners) Broker {
 		if err != nil {
 			return nil, err
 		}
-		return rabbitMQCluster{amqpCluster{set, queueType}}, nil
+		return rabbitMQCluster{amqpCluster{set: set, queueType: queueType}}, nil
 	}}
 }
 

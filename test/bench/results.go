@@ -32,7 +32,7 @@ type Result struct {
 	X       int    `json:"x,omitempty"`       // the position on a curve
 	Stopped string `json:"stopped,omitempty"` // reason for ending the curve early at this point
 
-	Count           int64         `json:"count"`                // number of deliveries; without consumers, number of messages, operations, queues or connections
+	Count           int64         `json:"count"`                // number of deliveries; without consumers or with Workload.UsesEveryNode, number of messages, operations, queues or connections
 	Seconds         float64       `json:"seconds"`              // elapsed time up to the last confirm and the last delivery
 	PerSec          float64       `json:"per_second"`           // confirms per second while publishing, or operations or declarations per second
 	DeliveredPerSec float64       `json:"delivered_per_second"` // measured only while the publishers run
@@ -128,7 +128,7 @@ const maxRetries = 3 // per run
 // allowRetry reports whether a broker's failed sample may be tried again, and counts the retry. One failure of another broker must not
 // spoil a whole run, but a failure of Warren always counts.
 func (r *Report) allowRetry(broker string) bool {
-	if broker == IDWarren || broker == IDBefore || r.Retries == maxRetries {
+	if broker == IDWarren || broker == IDBefore || IsWarrenVariant(broker) || r.Retries == maxRetries {
 		return false
 	}
 	r.Retries++

@@ -67,6 +67,11 @@ func (r *runner) runGroup(ctx context.Context, p *pool, g group) error {
 		}
 		return r.take(ctx, p, g, func() ([]Result, error) { return measureIdleTogether(ctx, p, g) })
 	}
+	if w.Kind == ScaleOut && g.round == 1 {
+		if err := wait.Sleep(ctx, scaleOutDelay); err != nil {
+			return err
+		}
+	}
 	for _, b := range g.brokers {
 		if r.report.hasFailed(b.ID, w.key()) {
 			continue // the run has failed already, and another timeout would only delay it
@@ -131,7 +136,7 @@ func (r *runner) take(ctx context.Context, p *pool, g group, measure func() ([]R
 		}
 		result.Broker, result.Workload, result.Setup, result.Clients, result.Round = b.ID, w.Name, w.Setup, w.Clients, g.round
 		r.report.Samples = append(r.report.Samples, result)
-		label := fmt.Sprintf("%3d/%d  round %d  %-26s %-9s", len(r.report.Samples), r.total, g.round, w.label(), b.ID)
+		label := fmt.Sprintf("%3d/%d  round %d  %-26s %-11s", len(r.report.Samples), r.total, g.round, w.label(), b.ID)
 		printSample(r.progress, label, result, time.Since(began))
 	}
 	r.report.Elapsed = r.repeater.elapsed()

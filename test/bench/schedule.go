@@ -19,11 +19,13 @@ type stage struct {
 
 // schedule orders the samples that a complete run has of the workloads on the report's brokers.
 //
-// In each setup, the idle workload comes first, while the clusters are new. Streams come last, because they fill the page cache and the
-// disk. A sample that needs a new cluster is a stage of its own.
+// In each setup, the idle workload comes first, while the clusters are new. The workloads with many queues follow all other rounds with
+// queues, because Warren keeps the groups that it creates for queues with one replica. Streams come last, because they fill the page cache
+// and the disk. The scale-out workload is a stage of its own, so that its seven nodes do not run beside other samples. So is each sample
+// that needs a new cluster.
 func (r *Report) schedule(workloads []Workload) (stages []stage) {
 	for _, setup := range Setups() {
-		var idle, queues, streams, alone []Workload
+		var idle, queues, manyQueues, streams, scaleOut, alone []Workload
 		for _, w := range workloads {
 			switch {
 			case w.Setup != setup:
@@ -33,11 +35,18 @@ func (r *Report) schedule(workloads []Workload) (stages []stage) {
 				idle = append(idle, w)
 			case w.Kind == Stream:
 				streams = append(streams, w)
+			case w.Kind == ManyQueues:
+				manyQueues = append(manyQueues, w)
+			case w.Kind == ScaleOut:
+				scaleOut = append(scaleOut, w)
 			default:
 				queues = append(queues, w)
 			}
 		}
-		if groups := slices.Concat(r.groups(idle), r.groups(queues), r.groups(streams)); len(groups) > 0 {
+		if groups := slices.Concat(r.groups(idle), r.groups(queues), r.groups(manyQueues), r.groups(streams)); len(groups) > 0 {
+			stages = append(stages, stage{setup, groups})
+		}
+		if groups := r.groups(scaleOut); len(groups) > 0 {
 			stages = append(stages, stage{setup, groups})
 		}
 		for _, g := range r.groups(alone) {

@@ -49,8 +49,8 @@ func TestScheduleHasEverySampleOnceAndPairsItWithWarrens(t *testing.T) {
 
 func TestDefaultScheduleSpreadsSamplesAndGivesHeadlinesMore(t *testing.T) {
 	stages := reportOf(3, 9, BrokerIDs()...).schedule(DefaultWorkloads(0))
-	if len(stages) != len(Setups()) {
-		t.Fatalf("the clusters start %d times, want once per setup", len(stages))
+	if len(stages) != len(Setups())+1 {
+		t.Fatalf("the clusters start %d times, want once per setup and once for scale-out", len(stages))
 	}
 	for _, h := range headlines {
 		for _, broker := range []string{IDWarren, IDBefore, h.reference} {
@@ -65,6 +65,36 @@ func TestDefaultScheduleSpreadsSamplesAndGivesHeadlinesMore(t *testing.T) {
 	groups := stages[0].groups
 	if first, last := groups[0].workload, groups[len(groups)-1].workload; first.Kind != Idle || last.Kind != Stream {
 		t.Errorf("the first stage runs from %s to %s, want from idle to a stream", first.Name, last.Name)
+	}
+}
+
+func TestWarrensVariantsCannotAffectEarlierWorkloads(t *testing.T) {
+	r := reportOf(3, 9, BrokerIDs()...)
+	var oneReplica, sevenNodes int
+	for _, s := range r.schedule(DefaultWorkloads(0)) {
+		runs := func(brokers []Broker, id string) bool {
+			return slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id })
+		}
+		hasSmallGroups := false
+		for _, g := range s.groups {
+			w := g.workload
+			if hasSmallGroups && w.Kind != ManyQueues && w.Kind != Stream {
+				t.Errorf("%s runs on a cluster that has groups with one replica", w.Name)
+			}
+			if runs(s.brokers(r.Brokers), IDSevenNodes) != (w.Kind == ScaleOut) {
+				t.Errorf("%s runs beside %v; seven nodes must run for scale-out only", w.Name, s.brokers(r.Brokers))
+			}
+			if runs(g.brokers, IDOneReplica) {
+				hasSmallGroups = true
+				oneReplica++
+			}
+			if runs(g.brokers, IDSevenNodes) {
+				sevenNodes++
+			}
+		}
+	}
+	if oneReplica != 6*3 || sevenNodes != 3 {
+		t.Errorf("%d samples with one replica and %d on seven nodes, want 18 and 3", oneReplica, sevenNodes)
 	}
 }
 

@@ -18,7 +18,7 @@ const (
 	startLimit  = 2 * time.Minute
 	leaderLimit = 10 * time.Second
 
-	declareConnections = 2 * Nodes
+	declareConnectionsPerNode = 2
 )
 
 // session is a broker's running cluster.
@@ -94,7 +94,8 @@ func (s *session) within(ctx context.Context, limit time.Duration, do func(conte
 // eachQueue calls do() for each queue in [first, t.Queues), on a connection to the queue's leader. No call starts after the deadline, if
 // one is set. eachQueue returns the number of consecutive queues handled, counting from first.
 func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c Client, queue int) error) (int, error) {
-	skipped := make([]int, min(declareConnections, t.Queues-first))
+	connections := declareConnectionsPerNode * t.nodes()
+	skipped := make([]int, min(connections, t.Queues-first))
 	var failed atomic.Bool
 	err := wait.Parallel(len(skipped), func(i int) error {
 		queue := first + i
@@ -103,7 +104,7 @@ func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c
 		if err != nil {
 			return err
 		}
-		for ; queue < t.Queues && !failed.Load() && (deadline.IsZero() || time.Now().Before(deadline)); queue += declareConnections {
+		for ; queue < t.Queues && !failed.Load() && (deadline.IsZero() || time.Now().Before(deadline)); queue += connections {
 			if err := do(c, queue); err != nil {
 				failed.Store(true)
 				return errors.Join(err, c.Close())
@@ -166,7 +167,7 @@ func (s *session) checkLeaders(ctx context.Context, t Topology) error {
 		if node < 0 {
 			return fmt.Errorf("queue %s does not have a leader and all its replicas", t.Queue(queue))
 		}
-		if node != t.Leader(queue) {
+		if node != t.Leader(queue) && !t.AnyLeader {
 			return fmt.Errorf("queue %s is led by node %d instead of node %d", t.Queue(queue), node+1, t.Leader(queue)+1)
 		}
 	}

@@ -18,15 +18,20 @@ const (
 	Local  Setup = ""       // three nodes with the machine's own latencies
 	Single Setup = "single" // one node
 	Cloud  Setup = "cloud"  // three nodes with the delays of package cloud
+
+	sevenNodes Setup = "seven" // the cluster of IDSevenNodes; its samples have the setup of the samples that they are compared with
 )
 
-// Setups returns all setups, in the order in which they run.
+// Setups returns the setups of all workloads, in the order in which they run.
 func Setups() []Setup { return []Setup{Local, Cloud, Single} }
 
 // Nodes returns the size of the cluster.
 func (s Setup) Nodes() int {
-	if s == Single {
+	switch s {
+	case Single:
 		return 1
+	case sevenNodes:
+		return 7
 	}
 	return Nodes
 }
@@ -40,7 +45,7 @@ func (s Setup) Profile() string {
 }
 
 func (s Setup) String() string {
-	return map[Setup]string{Local: "3 nodes", Single: "1 node", Cloud: "3 nodes, cloud profile"}[s]
+	return map[Setup]string{Local: "3 nodes", Single: "1 node", Cloud: "3 nodes, cloud profile", sevenNodes: "7 nodes"}[s]
 }
 
 // Delays are the median latencies in the cloud profile. They are measured without a broker.

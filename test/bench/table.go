@@ -33,11 +33,15 @@ func (r *Report) StreamTables() string { return r.resultTables() }
 // resultTables renders a table for each setup and group of workloads.
 func (r *Report) resultTables() string {
 	var headings, tables []string
-	for _, first := range r.rows(func(row) bool { return true }) {
+	compared := func(row row) bool { return row.kind != ScaleOut }
+	for _, first := range r.rows(compared) {
 		if heading := first.table(); !slices.Contains(headings, heading) {
-			rows := r.rows(func(row row) bool { return row.table() == heading })
+			rows := r.rows(func(row row) bool { return compared(row) && row.table() == heading })
 			headings, tables = append(headings, heading), append(tables, "### "+heading+"\n\n"+r.table(rows, row.name))
 		}
+	}
+	if table := r.scaleOutTable(row.name); table != "" {
+		tables = append(tables, "### Warren on 3 and 7 nodes\n\n"+table)
 	}
 	return strings.Join(tables, "\n")
 }
@@ -51,6 +55,7 @@ var comparisons = []comparison{
 	{"Before vs. quorum", IDBefore, IDRabbitMQ},
 	{"Warren vs. quorum", IDWarren, IDRabbitMQ},
 	{"Warren vs. before", IDWarren, IDBefore},
+	{"One replica vs. classic", IDOneReplica, IDClassic},
 }
 
 // table renders each broker's median and spread, and the ratios. It omits the columns that have no samples.

@@ -21,6 +21,8 @@ var (
 	throughput      = figure{"Messages/s", func(r Result) float64 { return float64(r.Count) / max(r.Seconds, 1e-9) }, true}
 	cpuPerMessage   = figure{"CPU µs per message", func(r Result) float64 { return r.CPU }, false}
 	cpuPerDelivery  = figure{"CPU µs per delivery", cpuPerMessage.value, false}
+	cpuPerPublish   = figure{"CPU µs per publish", cpuPerMessage.value, false}
+	publishRate     = figure{"Publishes/s", throughput.value, true}
 	confirmP50      = figure{"Confirm p50, ms", func(r Result) float64 { return millis(r.P50) }, false}
 	confirmP99      = figure{"Confirm p99, ms", func(r Result) float64 { return millis(r.P99) }, false}
 	cpuPerOperation = figure{"CPU µs per operation", cpuPerMessage.value, false}
@@ -58,6 +60,10 @@ func figuresOf(w Workload) []figure {
 		return []figure{cpuNanoseconds, throughput}
 	case w.Kind == IdleClients:
 		return []figure{connectionMemory, newConnectionMemory, connectionCount, connectTime, connectRate}
+	case w.Kind == ManyQueues:
+		return []figure{cpuPerPublish, publishRate}
+	case w.Kind == ScaleOut:
+		return []figure{cpuPerPublish}
 	case w.Window == 1:
 		return []figure{confirmRate, cpuPerMessage}
 	case w.Rate > 0 && w.Queues > 1:
@@ -107,6 +113,14 @@ var workloadTitles = map[string]string{
 	"publish1k":      "Publish to a stream, 1 KiB",
 	"replay100":      "Replay a stream, 100 B",
 	"replay1k":       "Replay a stream, 1 KiB",
+
+	"one-queue-wait": "1 queue, 1 unconfirmed",
+	"fanout-12-wait": "Fanout to 12 queues, 1 unconfirmed",
+	"one-queue":      "1 queue, 100 unconfirmed",
+	"60-queues":      "60 queues, 100 unconfirmed",
+	"one-queue-64k":  "1 queue, 64 KiB",
+	"fanout-12-64k":  "Fanout to 12 queues, 64 KiB",
+	scaleOutWorkload: "60 queues, 100 unconfirmed",
 }
 
 // row is one figure of one workload.
@@ -160,7 +174,8 @@ func clientSuffix(k Key) string {
 
 // table returns the heading of the table that has the row.
 func (r row) table() string {
-	return fmt.Sprintf("%s on %s", cmp.Or(map[Kind]string{Pattern: "Patterns", Stream: "Streams"}[r.kind], "Steady load"), r.key.Setup)
+	subjects := map[Kind]string{Pattern: "Patterns", ManyQueues: "Many queues", Stream: "Streams"}
+	return fmt.Sprintf("%s on %s", cmp.Or(subjects[r.kind], "Steady load"), r.key.Setup)
 }
 
 // brokerTitle returns the name of a broker in this row. RabbitMQ's quorum cluster also runs the streams.

@@ -98,6 +98,17 @@ func TestEveryHeadlineIsInATable(t *testing.T) {
 	}
 }
 
+func TestFanoutCountsPublishesOnlyAmongTheManyQueuesWorkloads(t *testing.T) {
+	for kind, want := range map[Kind]int64{Messages: 120, ManyQueues: 10} {
+		l := &load{workload: Workload{Kind: kind}}
+		l.confirmed.Store(10)
+		l.delivered.Store(120)
+		if got := l.count(); got != want {
+			t.Errorf("kind %d counts %d messages, want %d", kind, got, want)
+		}
+	}
+}
+
 func TestRoutingKeys(t *testing.T) {
 	for _, tc := range []struct {
 		queues, publisher, publishers int

@@ -26,11 +26,26 @@ func Warren(id, title, version string, o cluster.Options, listeners Listeners) B
 		if err != nil {
 			return nil, err
 		}
-		return warrenCluster{amqpCluster{&w.Set, quorumQueue}}, nil
+		return warrenCluster{amqpCluster{set: &w.Set, queueType: quorumQueue}}, nil
 	}}
 }
 
 type warrenCluster struct{ amqpCluster }
+
+// withQueuesOf returns the same cluster, for the replica count of the given broker.
+func (c warrenCluster) withQueuesOf(broker string) warrenCluster {
+	c.oneReplica = broker == IDOneReplica
+	return c
+}
+
+// isComplete reports whether a group with the given number of replicas has all that its queues were declared with. On more than three nodes,
+// a group has an extra replica while one of them moves.
+func (c warrenCluster) isComplete(replicas int) bool {
+	if c.oneReplica {
+		return replicas == 1
+	}
+	return replicas >= min(Nodes, len(c.set.Nodes))
+}
 
 func (c warrenCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
 	status, err := c.set.Nodes[0].Status(ctx)
@@ -47,7 +62,7 @@ func (c warrenCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
 	}
 	leaders := map[string]string{}
 	for _, q := range status.Queues {
-		if replicas[q.Group] == len(c.set.Nodes) {
+		if c.isComplete(replicas[q.Group]) {
 			leaders[q.Name] = names[q.Leader]
 		}
 	}

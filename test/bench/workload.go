@@ -44,6 +44,8 @@ const (
 	Pattern                 // repeat an everyday operation
 	Stream                  // publish to or replay a stream over the stream protocol
 	Latency                 // publish one message at a time to a waiting consumer
+	ManyQueues              // publish to many queues, or to one for comparison
+	ScaleOut                // like ManyQueues, on two new Warren clusters of different sizes
 )
 
 const (

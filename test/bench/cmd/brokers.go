@@ -28,6 +28,10 @@ func prepare(ctx context.Context, id string, o options) (bench.Broker, error) {
 		return prepareNATS(ctx, id, "NATS, no fsync", false)
 	case bench.IDFloor:
 		return bench.Floor(), nil
+	case bench.IDOneReplica:
+		return prepareWarren(ctx, id, "Warren, one replica", o.warren, o.listeners())
+	case bench.IDSevenNodes:
+		return prepareWarren(ctx, id, "Warren, 7 nodes", o.warren, o.listeners())
 	case bench.IDBefore:
 		return prepareWarren(ctx, id, "Warren before", o.before, o.listeners())
 	}

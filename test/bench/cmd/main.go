@@ -23,7 +23,7 @@ const usage = `Usage: test/bench/run [flags]
        test/bench/run -publish [FILE]
        test/bench/run -compare FILE FILE
 
-Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 15 minutes.
+Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 18 minutes.
 docs/start/benchmarks.md has the method and examples.
 
 `
@@ -45,12 +45,14 @@ func main() {
 	var o options
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(bench.BrokerIDs(), ", ")+
 		"\nclassic and rabbitmq are RabbitMQ with classic and quorum queues, nats-sync syncs every message,"+
-		"\nbefore is the build given by -before, and floor is a program that only replicates and syncs, for confirm-each"+
-		"\n(default: all; with -curves, all but classic, nats and floor; with -protocols or -streams, rabbitmq and warren;"+
+		"\nbefore is the build given by -before, and floor is a program that only replicates and syncs, for confirm-each;"+
+		"\none-replica is Warren with one replica per queue, for the group many-queues, and seven-nodes is Warren on 7 nodes, for scale-out"+
+		"\n(default: all; with -curves, rabbitmq, nats-sync and warren; with -protocols or -streams, rabbitmq and warren;"+
 		"\nwith -features, only warren)")
 	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads or groups of workloads to run"+
 		" (default: a selection; in the other modes, all)"+
 		"\nthe group steady: "+strings.Join(namesInGroup(groupSteady), ", ")+
+		"\nthe group many-queues: "+strings.Join(namesInGroup(groupManyQueues), ", ")+
 		"\nthe group streams: "+strings.Join(namesInGroup(groupStreams), ", ")+
 		"\nthe group patterns: "+strings.Join(namesInGroup(groupPatterns), ", ")+
 		"\nwith -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+

@@ -13,9 +13,10 @@ import (
 
 // The groups that -workloads accepts in addition to the names of bench.AllWorkloads.
 const (
-	groupSteady   = "steady"
-	groupPatterns = "patterns"
-	groupStreams  = "streams"
+	groupSteady     = "steady"
+	groupPatterns   = "patterns"
+	groupStreams    = "streams"
+	groupManyQueues = "many-queues"
 )
 
 func groupOf(w bench.Workload) string {
@@ -24,6 +25,8 @@ func groupOf(w bench.Workload) string {
 		return groupPatterns
 	case bench.Stream:
 		return groupStreams
+	case bench.ManyQueues, bench.ScaleOut:
+		return groupManyQueues
 	}
 	return groupSteady
 }
@@ -47,7 +50,7 @@ func selectWorkloads(o options) ([]bench.Workload, error) {
 	all := candidates(o)
 	known, threeNodes := names(all), strconv.Itoa(bench.Nodes)
 	if o.mode() == bench.ModeTable && o.workloads != "" {
-		known = append(known, groupSteady, groupPatterns, groupStreams)
+		known = append(known, groupSteady, groupPatterns, groupStreams, groupManyQueues)
 		o.profiles, o.nodes, o.clients = cmp.Or(o.profiles, bench.Local.Profile()), cmp.Or(o.nodes, threeNodes), cmp.Or(o.clients, "1")
 	}
 	var counts []string
@@ -73,7 +76,7 @@ func selectBrokers(o options) ([]string, error) {
 		return []string{bench.IDWarren}, nil
 	}
 	known := slices.DeleteFunc(bench.BrokerIDs(), func(id string) bool {
-		return o.curves && (id == bench.IDClassic || id == bench.IDFloor)
+		return o.curves && (id == bench.IDClassic || id == bench.IDFloor || bench.IsWarrenVariant(id))
 	})
 	if o.protocols || o.streams {
 		known = []string{bench.IDRabbitMQ, bench.IDBefore, bench.IDWarren}
