@@ -60,14 +60,14 @@ try {
     const moved = fact("Leader").filter({ hasText: target });
     const seen = await page.waitForFunction((node) => {
       const value = (name) => [...document.querySelectorAll(".facts dt")].find((dt) => dt.textContent === name)?.nextElementSibling;
-      if (value("Moving")?.querySelector(".meter")) return { text: value("Moving").innerText, tools: document.querySelector(".tools").innerText };
+      if (value("Moving")?.querySelector(".meter")) return { text: value("Moving").innerText, main: document.querySelector("main").innerText };
       return value("Leader").textContent === node && {};
     }, target);
-    const { text, tools } = await seen.jsonValue();
+    const { text, main } = await seen.jsonValue();
     if ((progress = text)) {
       await screenshot("move-progress");
       assert.match(progress, /^To queue group \d+: requested by an operator\s+[\d.]+ [MG]B of [\d.]+ [MG]B$/);
-      assert.match(tools, /Stop moving/);
+      assert.match(main, /^orders\s+running\s+moving: \d[^]*Stop moving/);
       await forAll(page, "a moving queue");
     }
     await moved.waitFor();

@@ -17,7 +17,7 @@ import { deduplicationFacts } from "../parts/deduplication.js";
 import { Ledger } from "../parts/ledger.js";
 import { Paged, Table, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
-import { MoveButton, moveFacts } from "../parts/move.js";
+import { MoveButton, moveBadge, moveFacts } from "../parts/move.js";
 import { publish } from "../parts/publish.js";
 import { PauseButton } from "../parts/pause.js";
 import { Scheduled } from "../parts/scheduled.js";
@@ -41,7 +41,7 @@ export function OneQueue({ name: [vhost, name] }) {
   const tab = route.value.query.tab || "";
   const View = { "": Overview, messages: Messages, scheduled: Scheduled, settings: Settings, replicas: Replicas, bindings: Bindings }[tab] || Overview;
   return html`
-    <h1>${name} ${queueState(q)}</h1>
+    <h1>${name} ${queueState(q)} ${moveBadge(q)}</h1>
     <${Trouble} error=${error} />
     <div class="tools">
       <nav class="tabs" aria-label="Views">${Object.entries(tabs).filter(([key]) => key !== "replicas" || q.members).map(([key, text]) => html`<a href=${link(["queues", vhost, name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>

@@ -2,11 +2,11 @@
 import { html } from "../lib/html.js";
 import { path, request } from "../lib/api.js";
 import { cluster } from "../lib/figures.js";
-import { bytes } from "../lib/format.js";
+import { bytes, percent } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl, inVHost } from "../lib/shell.js";
 import { ask } from "./dialog.js";
-import { Meter } from "./small.js";
+import { Badge, Meter } from "./small.js";
 
 /** @typedef {Record<string, any>} Fields an object from the HTTP API, or the values of a form */
 
@@ -43,6 +43,13 @@ export function MoveButton({ q, done }) {
     ? html`<button type="button" onClick=${cancel}>Stop moving</button>`
     : html`<button type="button" disabled=${!nodes.length} onClick=${move}>Relocate</button>`;
 }
+
+/**
+ * The badge of an active move, for the heading of the queue's page.
+ * @param {Fields} queue
+ */
+export const moveBadge = ({ move: m }) =>
+  m?.state === "active" && html`<${Badge} is="warn" title=${`To queue group ${m.to_group}`}>moving${m.total_bytes > 0 && `: ${percent(m.copied_bytes / m.total_bytes)}`}<//>`;
 
 /**
  * The rows of a queue's details about its group and its latest move.
