@@ -50,6 +50,7 @@ type writer struct {
 	control []byte // buffer for the writer's own control records
 	effects []effect
 	batch   []*request
+	sharing syncSharing
 }
 
 // effect is the in-memory update to apply once a record in the pending write is durable.
@@ -85,6 +86,10 @@ func (w *writer) run(ctx context.Context) error {
 			}
 			continue
 		}
+		if w.sharing.await(w.batch, runtime.Gosched) {
+			w.batch = w.l.take(w.batch)
+		}
+		w.sharing.last = w.batch[len(w.batch)-1].group
 		for _, r := range w.batch {
 			if err := w.stage(ctx, r); err != nil {
 				return err
@@ -99,11 +104,14 @@ func (w *writer) run(ctx context.Context) error {
 	return w.finish()
 }
 
-// take moves waiting write requests to batch, and stops once they add up to writeMax bytes.
+// take moves waiting write requests to batch, and stops once the batch has writeMax bytes.
 func (l *Log) take(batch []*request) []*request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var bytes int64
+	for _, r := range batch {
+		bytes += r.bytes
+	}
 	n := 0
 	for n < len(l.queue) && bytes < writeMax {
 		bytes += l.queue[n].bytes
@@ -356,7 +364,8 @@ func (w *writer) commit() error {
 			return err
 		}
 		ended := time.Now()
-		w.l.stats.commit(w.pos-w.start, ended.Sub(began))
+		w.sharing.syncTime = ended.Sub(began)
+		w.l.stats.commit(w.pos-w.start, w.sharing.syncTime)
 		w.synced, w.marked, w.markAt = w.pos, false, ended.Add(markDelay)
 		w.gathered()
 	}
