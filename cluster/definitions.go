@@ -323,7 +323,7 @@ type groupChoice func(candidates, ledHere []uint64, groups []meta.GroupInfo) uin
 // Leaderless groups are skipped, because they may have permanently lost their majority.
 func (d *Definitions) placeBy(ctx context.Context, locator string, size int, choose groupChoice) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
-	mayWait := !anywhere && d.isFirstQueue(size)
+	mayWait := !anywhere && (d.isFirstQueue(size) || d.ownGroupIsNew(size))
 	retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: 100 * time.Millisecond}
 	for tries := 0; ; tries++ {
 		var all, served, led []uint64
@@ -346,6 +346,7 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 			if err := d.cfg.EnsureGroup(ctx, size); err != nil {
 				return 0, fmt.Errorf("cannot create a queue group with %d replicas: %w: %w", size, leader.ErrUnavailable, err)
 			}
+			mayWait = !anywhere
 			continue
 		}
 		if anywhere || len(led) == 0 {

@@ -13,7 +13,7 @@ import (
 // in such a group in the meantime would leave its client's node with the group.
 
 const (
-	// firstLeadershipWait limits how long the first queue of a new cluster waits for this node to lead one of its own groups.
+	// firstLeadershipWait limits how long the first queue of a new cluster or a new group waits for this node to lead one of its own groups.
 	firstLeadershipWait = 2 * time.Second
 	// rebalanceRetry is the interval between requests for that leadership. A leader ignores one until this node's replica has responded.
 	rebalanceRetry = 250 * time.Millisecond
@@ -47,6 +47,16 @@ func (d *Definitions) isFirstQueue(size int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return size == d.cfg.GroupSize && d.cfg.Self.Epoch == 1 && len(d.queues) == 0
+}
+
+// ownGroupIsNew reports whether one of this node's groups, created on demand for the given size, has neither queues nor a leader yet.
+func (d *Definitions) ownGroupIsNew(size int) bool {
+	return size != d.cfg.GroupSize && slices.ContainsFunc(d.ownGroups(size), func(g meta.GroupInfo) bool {
+		d.mu.Lock()
+		empty := d.queues[g.ID] == 0
+		d.mu.Unlock()
+		return empty && !d.hasLeader(g)
+	})
 }
 
 // awaitOwnGroup waits until this node leads one of its own groups, and asks their leaders to transfer them now. It leaves the caller at

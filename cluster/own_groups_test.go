@@ -78,3 +78,38 @@ func TestFirstQueueGetsAGroupOfItsNodeHoweverTheElectionsGo(t *testing.T) {
 		})
 	}
 }
+
+// growing is a cluster whose list of groups can change.
+type growing struct {
+	grouped
+	list *[]meta.GroupInfo
+}
+
+func (g growing) Groups() []meta.GroupInfo { return *g.list }
+
+// With one replica, the group decides which disk holds the only copy.
+func TestAQueueWaitsForTheGroupThatWasCreatedForItsNode(t *testing.T) {
+	for name, byAnotherClient := range map[string]bool{"created by this declaration": false, "created by another": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				engines := &Engines{LeaderOf: func(group uint64) (string, bool) { return map[uint64]string{1: "b"}[group], true }}
+				groups := []meta.GroupInfo{{ID: 1, Size: 1, Preferred: "b"}}
+				create := func(context.Context, int) error {
+					groups = append(groups, meta.GroupInfo{ID: 2, Size: 1, Preferred: "a"})
+					return nil
+				}
+				if byAnotherClient {
+					create(t.Context(), 1)
+				}
+				defer time.AfterFunc(time.Second, func() { engines.add(2, 1, nil, nil) }).Stop()
+				d := NewDefinitions(DefinitionsConfig{
+					Self: leader.EdgeID{Node: "a", Epoch: 2}, Meta: growing{grouped{definedHere{topology.New()}, nil}, &groups},
+					Edge: edge.New(edge.Config{}), Engines: engines, GroupSize: 3, EnsureGroup: create,
+				})
+				if got, err := d.placeReplicated(t.Context(), "", 1, nil); got != 2 || err != nil {
+					t.Errorf("group %d, %v; want group 2", got, err)
+				}
+			})
+		})
+	}
+}
