@@ -323,12 +323,12 @@ type groupChoice func(candidates, ledHere []uint64, groups []meta.GroupInfo) uin
 // Leaderless groups are skipped, because they may have permanently lost their majority.
 func (d *Definitions) placeBy(ctx context.Context, locator string, size int, choose groupChoice) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
-	mayWait := !anywhere && (d.isFirstQueue(size) || d.ownGroupIsNew(size))
+	first, waited := d.isFirstQueue(size), false
 	retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: 100 * time.Millisecond}
 	for tries := 0; ; tries++ {
 		var all, served, led []uint64
-		own := false
-		here, groups := d.lastingLeadership(size), d.cfg.Meta.Groups()
+		own, ownIsNew := false, false // a new group was created on demand, and has not reported a leader yet
+		groups, here := d.cfg.Meta.Groups(), d.lastingLeadership(size)
 		for _, g := range groups {
 			if g.Size != size {
 				continue
@@ -340,24 +340,25 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 			if slices.Contains(here, g.ID) {
 				led = append(led, g.ID)
 			}
-			own = own || g.Preferred == d.cfg.Self.Node
+			if g.Preferred == d.cfg.Self.Node {
+				own, ownIsNew = true, ownIsNew || (size != d.cfg.GroupSize && g.Term == 0)
+			}
 		}
 		if size != d.cfg.GroupSize && len(led) == 0 && (len(all) == 0 || (!anywhere && !own)) {
 			if err := d.cfg.EnsureGroup(ctx, size); err != nil {
 				return 0, fmt.Errorf("cannot create a queue group with %d replicas: %w: %w", size, leader.ErrUnavailable, err)
 			}
-			mayWait = !anywhere
 			continue
 		}
 		if anywhere || len(led) == 0 {
 			led = served
 		}
 		if group = choose(led, here, groups); group != 0 {
-			if !mayWait {
+			if anywhere || waited || !(first || ownIsNew) {
 				return group, nil
 			}
 			d.awaitOwnGroup(ctx, size) // only now, because a new cluster may have had no groups or leaders at first
-			mayWait = false
+			waited = true
 			continue
 		}
 		// Retry, because a new cluster has no groups yet and elections take time.

@@ -49,16 +49,6 @@ func (d *Definitions) isFirstQueue(size int) bool {
 	return size == d.cfg.GroupSize && d.cfg.Self.Epoch == 1 && len(d.queues) == 0
 }
 
-// ownGroupIsNew reports whether one of this node's groups, created on demand for the given size, has neither queues nor a leader yet.
-func (d *Definitions) ownGroupIsNew(size int) bool {
-	return size != d.cfg.GroupSize && slices.ContainsFunc(d.ownGroups(size), func(g meta.GroupInfo) bool {
-		d.mu.Lock()
-		empty := d.queues[g.ID] == 0
-		d.mu.Unlock()
-		return empty && !d.hasLeader(g)
-	})
-}
-
 // awaitOwnGroup waits until this node leads one of its own groups, and asks their leaders to transfer them now. It leaves the caller at
 // least half of its remaining time.
 func (d *Definitions) awaitOwnGroup(ctx context.Context, size int) {

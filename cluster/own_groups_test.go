@@ -92,10 +92,10 @@ func TestAQueueWaitsForTheGroupThatWasCreatedForItsNode(t *testing.T) {
 	for name, byAnotherClient := range map[string]bool{"created by this declaration": false, "created by another": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				engines := &Engines{LeaderOf: func(group uint64) (string, bool) { return map[uint64]string{1: "b"}[group], true }}
-				groups := []meta.GroupInfo{{ID: 1, Size: 1, Preferred: "b"}}
+				engines := &Engines{LeaderOf: func(uint64) (string, bool) { return "", false }} // no replica is open here yet
+				groups := []meta.GroupInfo{{ID: 1, Size: 1, Preferred: "b", Replicas: []string{"b"}, Term: 1}}
 				create := func(context.Context, int) error {
-					groups = append(groups, meta.GroupInfo{ID: 2, Size: 1, Preferred: "a"})
+					groups = append(groups, meta.GroupInfo{ID: 2, Size: 1, Preferred: "a", Replicas: []string{"a"}})
 					return nil
 				}
 				if byAnotherClient {
@@ -104,7 +104,7 @@ func TestAQueueWaitsForTheGroupThatWasCreatedForItsNode(t *testing.T) {
 				defer time.AfterFunc(time.Second, func() { engines.add(2, 1, nil, nil) }).Stop()
 				d := NewDefinitions(DefinitionsConfig{
 					Self: leader.EdgeID{Node: "a", Epoch: 2}, Meta: growing{grouped{definedHere{topology.New()}, nil}, &groups},
-					Edge: edge.New(edge.Config{}), Engines: engines, GroupSize: 3, EnsureGroup: create,
+					Edge: edge.New(edge.Config{}), Engines: engines, GroupSize: 3, EnsureGroup: create, Alive: func(string) bool { return true },
 				})
 				if got, err := d.placeReplicated(t.Context(), "", 1, nil); got != 2 || err != nil {
 					t.Errorf("group %d, %v; want group 2", got, err)
