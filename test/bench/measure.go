@@ -99,7 +99,11 @@ func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r
 		if err := s.measureLoad(ctx, l, w.Measure, math.MaxInt, r); err != nil {
 			return err
 		}
-		if err := s.checkLeaders(ctx, t); err != nil {
+		check := s.checkLeaders
+		if t.AnyLeader { // a leader change does not invalidate such a sample
+			check = s.awaitLeaders
+		}
+		if err := check(ctx, t); err != nil {
 			return fmt.Errorf("after the measurement: %w", err)
 		}
 		return nil
