@@ -26,7 +26,7 @@ const (
 	maxCompleteRounds = 10
 	// quietTimeout limits the wait for a queue to finish its transactions and settlements. It delivers nothing meanwhile.
 	quietTimeout = 500 * time.Millisecond
-	// A move is canceled if the queue has been held for maxHold, or if the copy has come no closer to its source for patience.
+	// A move fails if the queue has been held for maxHold, or if the copy has come no closer to its source for patience.
 	maxHold  = 5 * time.Second
 	patience = time.Minute
 	// reportEvery is the least time between two reports of the progress.
