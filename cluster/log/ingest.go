@@ -3,7 +3,6 @@ package log
 import (
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/hashicorp/raft"
 )
@@ -99,10 +98,14 @@ func (g *Group) locateIngested(index uint64, n int) (location, bool, error) {
 
 // ingestBuffer batches the message bodies that arrive with a snapshot, before they are passed to the writer.
 type ingestBuffer struct {
-	mu    sync.Mutex
+	// turn guards the other fields, and is held during a write. It is a channel because virtual time stops while a goroutine waits for a mutex.
+	turn  chan struct{}
 	logs  []*raft.Log
 	bytes int64
 }
+
+func (b *ingestBuffer) lock()   { b.turn <- struct{}{} }
+func (b *ingestBuffer) unlock() { <-b.turn }
 
 const (
 	ingestBatchBytes   = 1 << 20 // bytes per write
@@ -135,8 +138,8 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 		return err
 	}
 	a := &g.ingesting
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	a.lock()
+	defer a.unlock()
 	a.logs = append(a.logs, &raft.Log{Index: index, Term: term, Data: payload})
 	a.bytes += headBytes + int64(len(payload))
 	if a.bytes >= ingestBatchBytes || len(a.logs) >= ingestBatchEntries {
@@ -147,8 +150,8 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 
 // SyncAdopted returns when all bodies passed to Adopt are durable.
 func (g *Group) SyncAdopted() error {
-	g.ingesting.mu.Lock()
-	defer g.ingesting.mu.Unlock()
+	g.ingesting.lock()
+	defer g.ingesting.unlock()
 	if err := g.check(); err != nil {
 		return err
 	}

@@ -229,6 +229,7 @@ func (l *Log) groupLocked(id uint64) *Group {
 	g := l.groups[id]
 	if g == nil {
 		g = &Group{log: l, id: id, possibleLoss: l.unattributed, corruptionFound: make(chan struct{}, 1)}
+		g.ingesting.turn = make(chan struct{}, 1)
 		l.groups[id] = g
 	}
 	return g

@@ -94,3 +94,23 @@ func TestCorruptionOfTheLastWriteIsDetectedAfterAKill(t *testing.T) {
 		}
 	})
 }
+
+// A new snapshot transfer can start while the last write of an abandoned one is still being synced.
+func TestIngestingWaitsForAnotherTransfersSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := memfs.New(1)
+		l := start(t, disk, dir, small)
+		defer l.mustEnd(t)
+		g := l.Group(1)
+		must(t, g.Adopt(5, 1, []byte("first")))
+		disk.Slow(10 * time.Millisecond)
+		first := make(chan error, 1)
+		go func() { first <- g.SyncAdopted() }()
+		synctest.Wait()
+		must(t, g.Adopt(6, 1, []byte("second")))
+		if _, _, err := g.Payload(5); err != nil {
+			t.Errorf("the second transfer did not wait for the first one's body: %v", err)
+		}
+		must(t, errors.Join(<-first, g.SyncAdopted()))
+	})
+}
