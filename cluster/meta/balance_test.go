@@ -40,8 +40,9 @@ func TestNewNodesTakeOverTheirShareOfQueueLeadership(t *testing.T) {
 		c.awaitPlacement(t, 20, names...)
 		leads := func() (all []int) {
 			by := make(map[string]int)
+			groups := m.Groups() // not inside View, which holds the same read lock
 			m.View(func(top *topology.Topology) {
-				for _, g := range m.Groups() {
+				for _, g := range groups {
 					by[g.Preferred] += top.CountIn(g.ID)
 				}
 			})
