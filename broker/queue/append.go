@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue/internal/archive"
+	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 )
 
 // moment is the context for applying a log entry. It includes the entry's position and time, and the state's level.
@@ -22,6 +23,7 @@ type moment struct {
 
 	copying      bool // the entry has pieces for the copy of a moving queue
 	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
+	idsTaken     bool // Queue.admit has taken the IDs of the unique jobs that are being appended
 	refusesMoved bool // see State.refusesMoved
 }
 
@@ -65,6 +67,7 @@ func (q *Queue) appendToTail(m moment, l *load, i, j uint32, bytes uint64) {
 func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	count, bytes := j-i, q.recordedSize(m, l, i, j, bytes)
 	r := run{index: m.index, at: m.at, first: q.next, ordinal: l.section.First + i, count: count, live: count, bytes: clamp32(bytes)}
+	q.assignIDs(m, l, i, j, jobids.Queued, r.first)
 	q.next += uint64(count)
 	q.bytes += bytes
 	q.extend(r, q.extra(l, i, j).withOwner(l.owners.get(i), r.first))
@@ -175,13 +178,13 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 		return false
 	}
 	w := q.waiting(m).allowForHops(q.settings, l.passed.get(i))
-	return m.admitted || q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
+	return m.admitted || (q.hasRoomForIDs(m, 1) && q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i))))
 }
 
 // publishEach decides for each message, in order, whether to store it, refuse it or drop it as a duplicate. It continues after a refusal,
 // because a smaller message may still fit. If checked is false, only the rules for stream entries apply, and nothing is allocated.
 func (q *Queue) publishEach(m moment, l *load, out *outcome, checked bool) {
-	if checked {
+	if m.idsTaken = checked; checked {
 		l.read()
 	}
 	var in incoming

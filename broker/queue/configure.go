@@ -43,7 +43,9 @@ func (s *State) configure(c Revise) Result {
 	q.revision = c.Revision
 	if isNew || q.Settings() != c.Settings {
 		s.totals.remove(q)
+		before := q.settings
 		s.settings.assign(q, c.Settings)
+		q.configureJobs(before)
 		q.configureDeduplication()
 		s.count(q)
 		s.touch(q)

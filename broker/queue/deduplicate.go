@@ -7,12 +7,12 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// These methods detect a duplicate either by its stamp (producers.go) or by finding its ID in a deduplication window (window.go). For the
-// named publishers of streams, see stream_tracking.go.
+// These methods detect a duplicate either by its stamp (producers.go) or by finding its ID in a deduplication window (window.go). For IDs
+// that are held only while their message is queued, see unique_jobs.go. For the named publishers of streams, see stream_tracking.go.
 
 // deduplicates reports whether a section may contain duplicates. If not, the per-message duplicate checks are skipped.
 func (q *Queue) deduplicates(m moment, s *Section) bool {
-	return s.Stamped || s.Checked || q.ownWindow(m).Enabled()
+	return s.Stamped || s.Checked || q.jobs != nil || q.ownWindow(m).Enabled()
 }
 
 // ownWindow returns the deduplication settings of the queue itself, rather than of an exchange. If a publish created the queue and its
@@ -22,7 +22,15 @@ func (q *Queue) ownWindow(m moment) Deduplication {
 	if m.level >= level.Third && q.unconfigured() {
 		return Deduplication{TTL: DefaultDeduplicationTTL, Size: DefaultDeduplicationSize}
 	}
-	return q.settings.Deduplication
+	return q.settings.window()
+}
+
+// window returns the settings of the queue's own window. A queue with unique jobs has none.
+func (s *Settings) window() Deduplication {
+	if s.holdsIDs() {
+		return Deduplication{}
+	}
+	return s.Deduplication
 }
 
 // configureDeduplication applies new settings to the queue's own deduplication window, as opposed to those it keeps for exchanges.
@@ -30,7 +38,7 @@ func (q *Queue) configureDeduplication() {
 	if q.windows == nil {
 		return
 	}
-	q.windows.configure(0, q.settings.Deduplication)
+	q.windows.configure(0, q.settings.window())
 	if q.windows.ids == 0 && q.windows.dropped == 0 {
 		q.windows = nil
 	}
@@ -59,10 +67,13 @@ func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 			return true
 		}
 	}
+	duplicate := q.isQueuedJob(m, l, i)
 	if q.windows == nil {
-		return false
+		if !duplicate {
+			return false
+		}
+		q.windows = new(windows) // it has the count of duplicates
 	}
-	duplicate := false
 	q.eachWindow(m, l, i, func(exchange uint64, settings Deduplication, id messageID) {
 		if w := q.windows.configure(exchange, settings); w != nil && (exchange != 0 || q.settings.Deduplication.Enabled()) {
 			duplicate = duplicate || id.in(w, m.at)
@@ -79,6 +90,7 @@ func (q *Queue) recordStored(m moment, l *load, i uint32) {
 	if l.stamps != nil && l.stamps[i] != nil {
 		q.producers.record(l.stamps[i])
 	}
+	q.takeID(m, l, i)
 	q.eachWindow(m, l, i, func(exchange uint64, settings Deduplication, id messageID) {
 		if q.windows == nil {
 			q.windows = new(windows)
@@ -95,6 +107,9 @@ func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, 
 		return
 	}
 	a := &l.readArrivals()[i]
+	if a.exempt {
+		return
+	}
 	if own.Enabled() && a.identify(own.Header, m.level) {
 		f(0, own, a.id)
 	}
@@ -107,7 +122,8 @@ func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, 
 
 // arrival caches a message's deduplication fields for use by several queues and windows.
 type arrival struct {
-	properties []byte // nil if the message is exempt from deduplication
+	exempt     bool // the message is never dropped, and no window records it
+	properties []byte
 	extensions Extensions
 	check      *DuplicateCheck
 	header     string // the header that id came from
@@ -128,8 +144,8 @@ func (a *arrival) identify(header string, at uint64) bool {
 	return a.id.found
 }
 
-// readArrivals decodes the fields needed for deduplication, once per section. It exempts dead-lettered and moved messages by leaving their
-// entries empty. The queue may have seen their IDs before, but dropping them as duplicates would lose the only remaining copy.
+// readArrivals decodes the fields needed for deduplication, once per section. It exempts dead-lettered and moved messages. The queue may
+// have seen their IDs before, but dropping them as duplicates would lose the only remaining copy.
 func (l *load) readArrivals() []arrival {
 	if l.read().arrivals != nil {
 		return l.arrivals
@@ -143,8 +159,9 @@ func (l *load) readArrivals() []arrival {
 	for i := uint32(0); i < l.section.Count; i += p.sameMessage(l.section, i) {
 		m, err := p.message(l.section.First + i)
 		check = decodeDuplicateCheck(m.check, check)
-		if err == nil && (check != nil || m.flags&(hasPassed|hasDied|hasHops) == 0) {
-			l.arrivals[i] = arrival{properties: m.Properties, extensions: m.Extensions, check: check}
+		if err == nil {
+			exempt := check == nil && m.flags&(hasPassed|hasDied|hasHops) != 0
+			l.arrivals[i] = arrival{exempt: exempt, properties: m.Properties, extensions: m.Extensions, check: check}
 		}
 	}
 	return l.arrivals

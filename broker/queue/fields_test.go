@@ -30,7 +30,7 @@ func TestSnapshotCarriesEveryField(t *testing.T) {
 	check(g.state)
 	g.do(Freeze{Epoch: 2, ForcedEpoch: 2})
 	for _, s := range []*State{g.state, seedState(t), ledgerState(t), presettledState(t), promotedWithLosses(t), offloadedStream(t).state, preparedState(t),
-		heldState(t)} {
+		heldState(t), uniqueJobsState(t)} {
 		check(s)
 	}
 	for _, build := range []func(*siteGroup){rareQueueState, rareStreamState, rareMQTTState, copiedStream} {
@@ -50,12 +50,14 @@ func TestMirrorCarriesEveryField(t *testing.T) {
 		m.round(false)
 		m.checkEqual()
 	}
-	p := newTestPair(t, Settings{Stream: true}, Settings{MaxPriority: 2, DefaultPriority: 1, Deduplication: Deduplication{TTL: 9000, Size: 9, Header: "id"}})
+	p := newTestPair(t, Settings{Stream: true}, Settings{MaxPriority: 2, DefaultPriority: 1, Deduplication: Deduplication{TTL: 9000, Size: 9, Header: "id"}},
+		uniqueJobs)
 	p.round()
 	copiedStream(p.source)
 	p.source.publish(2, withID("a", header("id", text("b"))))
+	p.source.publish(3, withID("a"), scheduledJob("b", *p.source.now))
 	p.round()
-	for _, id := range []ID{1, 2} {
+	for _, id := range []ID{1, 2, 3} {
 		m.fields.Compare(p.copy.describe(m.fields, id, 0), p.source.describe(m.fields, id, 0))
 	}
 	m.fields.RequireCoverage()

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 )
 
@@ -28,10 +29,11 @@ type Queue struct {
 	deadBytes uint64 // total body size of the dead letters; may be an estimate, see Bytes
 	died      uint64 // last dead letter number assigned
 
-	producers *producers // deduplication table for stamped messages; nil if empty
-	windows   *windows   // deduplication windows; nil unless the queue has deduplicated by message ID
-	tx        *txHold    // nil unless a prepared transaction concerns the queue
-	schedule  *schedule  // nil if no message was ever scheduled
+	producers *producers    // deduplication table for stamped messages; nil if empty
+	windows   *windows      // deduplication windows; nil unless the queue has deduplicated by message ID
+	jobs      *jobids.Table // nil unless the queue has unique jobs
+	tx        *txHold       // nil unless a prepared transaction concerns the queue
+	schedule  *schedule     // nil if no message was ever scheduled
 
 	stream *streamState // nil unless the queue has had segments, stored offsets or named publishers
 

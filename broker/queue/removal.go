@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 )
 
 // A queue keeps messages in four places: its list, its schedule, its pending dead letters and a stream's segments. Every removal goes
@@ -17,6 +18,7 @@ func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 	q.reportListed(m, &q.list, r, as)
 	q.modified.settle(r, as.Class() == ClassDeadLettered)
 	q.list.settle(r, total)
+	q.jobs.Free(jobids.Queued, r.First, r.Last)
 	q.abandonSegment(m.segments, r)
 	q.account(m, as, total.messages-before)
 }
@@ -53,6 +55,7 @@ func (q *Queue) removeScheduled(m moment, ranges []Range, as Counter) (n uint64)
 	for _, r := range ranges {
 		q.reportScheduled(m, r, as)
 		n += q.schedule.remove(r)
+		q.jobs.Free(jobids.Scheduled, r.First, r.Last)
 	}
 	q.account(m, as, n)
 	return n

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"sort"
+
+	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 )
 
 // schedule holds a queue's messages until they are due. Scheduled messages are not in the queue's list. They have their own numbers,
@@ -201,6 +203,7 @@ func (q *Queue) pushScheduled(m moment, l *load, k uint32, number uint64, tag du
 	record := scheduledRecord{number: number, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)}
 	s.last = number
 	s.push(record)
+	q.assignIDs(m, l, k, k+1, jobids.Scheduled, number)
 	q.recordScheduledOwner(m, record.ordinal, record.size, l.readOwners().get(k))
 	if m.recordings != nil {
 		m.recordings.addScheduled(q, record)

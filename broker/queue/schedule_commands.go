@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 )
 
 // Release moves scheduled messages to the tail of their queue. A queue's messages must be in log order, so its tail cannot point to old log
@@ -154,6 +155,7 @@ func (c Release) applyTo(q *Queue, m moment, l *load) uint64 {
 		if r == nil || (!r.tag.dueBy(m.at) && !q.defersDueTimes()) {
 			return false
 		}
+		q.jobs.Free(jobids.Scheduled, number, number)
 		return q.schedule.remove(Range{First: number, Last: number}) > 0
 	})
 }
@@ -163,6 +165,7 @@ func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 		var total removed
 		q.modified.settle(Range{First: seq, Last: seq}, false)
 		q.list.settle(Range{First: seq, Last: seq}, &total)
+		q.jobs.Free(jobids.Queued, seq, seq)
 		if total.messages == 0 {
 			return false
 		}

@@ -27,6 +27,10 @@ type Settings struct { // small fields are adjacent, because padding would count
 	// Paused stops deliveries from the queue. Only the leader reads this setting.
 	Paused bool
 
+	MaxPriority     uint8 // 0 disables priorities
+	DefaultPriority uint8 // for messages without a priority
+	Retry           Retry // which requeued messages are delayed
+
 	MessageTTL     Limit // milliseconds
 	Expires        Limit // idle time in milliseconds before the queue is deleted
 	MaxLength      Limit // ready messages
@@ -43,9 +47,6 @@ type Settings struct { // small fields are adjacent, because padding would count
 	DeadLetterExchange string
 	DeadLetterKey      string
 
-	MaxPriority     uint8 // 0 disables priorities
-	DefaultPriority uint8 // for messages without a priority
-	Retry           Retry // which requeued messages are delayed
 	RetryMin        Limit // base delay in milliseconds; multiplied by max(1, failed deliveries)
 	RetryMax        Limit // the maximum delay in milliseconds
 	DeliveryLimit   Limit // maximum number of failed deliveries allowed per message
@@ -54,6 +55,11 @@ type Settings struct { // small fields are adjacent, because padding would count
 	// Delays is the name of the x-delayed-message exchange that owns this internal queue, or "" for an ordinary queue. The exchange routes
 	// each message when it expires from this queue.
 	Delays string
+
+	// These settings of job queues require cluster level 6.
+	FairKey    GroupKey // the field by which deliveries are shared fairly; only the leader reads it
+	MaxUnacked uint32   // the most messages that may be unacknowledged, or 0; only the leader reads it
+	UniqueJobs bool     // a deduplication ID is taken while its message is in the queue, and there is no window
 
 	// Ageless makes the queue ignore message TTLs. It is set for the internal queue of an x-recent-history exchange.
 	Ageless bool
@@ -75,6 +81,9 @@ type Settings struct { // small fields are adjacent, because padding would count
 
 // level returns the lowest level that supports the settings.
 func (s *Settings) level() uint64 {
+	if s.FairKey != "" || s.MaxUnacked > 0 || s.UniqueJobs {
+		return level.Sixth
+	}
 	if s.Local != (LocalLimits{}) {
 		return level.Fifth
 	}
@@ -210,6 +219,9 @@ const (
 	fieldConsumerTimeoutMax
 	fieldLocalMaxAge
 	fieldLocalMaxBytes
+	fieldFairKey
+	fieldMaxUnacked
+	fieldUniqueJobs
 	fieldsKnown
 )
 
@@ -250,6 +262,11 @@ func (s *Settings) append(dst []byte) []byte {
 	dst = s.Controls.append(dst)
 	dst = appendLimit(dst, fieldLocalMaxAge, s.Local.MaxAge)
 	dst = appendLimit(dst, fieldLocalMaxBytes, s.Local.MaxBytes)
+	dst = appendName(dst, fieldFairKey, string(s.FairKey))
+	if s.MaxUnacked > 0 {
+		dst = binary.LittleEndian.AppendUint32(append(dst, fieldMaxUnacked, 4, 0, 0, 0), s.MaxUnacked)
+	}
+	dst = appendFlag(dst, fieldUniqueJobs, s.UniqueJobs)
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -401,6 +418,21 @@ func (s *Settings) field(tag byte, v *reader) {
 		if s.Counting > CountReturns {
 			v.Fail()
 		}
+	default:
+		s.jobField(tag, v)
+	}
+}
+
+func (s *Settings) jobField(tag byte, v *reader) {
+	switch tag {
+	case fieldFairKey:
+		s.FairKey = GroupKey(v.name())
+	case fieldMaxUnacked:
+		if s.MaxUnacked = v.Uint32(); s.MaxUnacked == 0 {
+			v.Fail()
+		}
+	case fieldUniqueJobs:
+		s.UniqueJobs = true
 	}
 }
 

@@ -39,8 +39,8 @@ func (r *reader) positive() float64 {
 	return v
 }
 
-// GroupKey is the value of x-group-key. It selects the field that holds a message's group ID. It is "" if the queue does not use message
-// groups. Only the leader reads it.
+// GroupKey is the value of x-group-key or x-fair-key. It selects the field that holds a message's key. It is "" if the queue does not use
+// the feature. Only the leader reads it.
 type GroupKey string
 
 // The message fields that can identify a message group.

@@ -29,7 +29,7 @@ import (
 //	    next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
 //	    bytes of dead letters uv, runs of dead letters uv, [modifications, from level 3: see modify.go],
 //	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule.go],
-//	    [deduplication windows, from level 3: see windows.parts]
+//	    [deduplication windows, from level 3: see windows.parts], [if the settings have unique jobs: see jobids.Table.AppendParts]
 //	[retained MQTT messages, from level 4: see RetainedStore.parts]
 //	run: flags u8, index as a delta, zigzag uv, appended-at as a delta, zigzag uv,
 //	    first uv as the gap after the previous run, ordinal uv, count uv, bytes uv,
@@ -74,7 +74,7 @@ func (s *State) AppendSnapshot(dst []byte) []byte {
 	for _, id := range ids {
 		dst = binary.AppendUvarint(dst, uint64(id-before))
 		dst = s.queues[id].schedule.append(s.queues[id].appendSnapshot(dst))
-		for _, part := range s.queues[id].windows.parts() {
+		for _, part := range s.queues[id].deduplicationParts() {
 			dst = append(dst, part...)
 		}
 		before = id
@@ -97,7 +97,7 @@ func (s *State) Hash() uint64 {
 		for part := range s.queues[id].schedule.parts {
 			h.Write(part)
 		}
-		for _, part := range s.queues[id].windows.parts() {
+		for _, part := range s.queues[id].deduplicationParts() {
 			h.Write(part)
 		}
 	}
@@ -206,6 +206,9 @@ func RestoreState(snapshot []byte) (*State, error) {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
 		if err := q.windows.restore(&r); err != nil {
+			return nil, fmt.Errorf("queue %d: %w", id, err)
+		}
+		if err := q.restoreJobs(&r); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
 		if err := q.restoreSegments(&s.segments); err != nil {

@@ -17,7 +17,7 @@ type Snapshot struct {
 	next  int      // index of the next queue to encode
 
 	schedules map[ID]*schedule // immutable copies, taken when each queue is encoded; Parts encodes them later
-	windows   map[ID][][]byte  // encoded deduplication windows; the bytes are immutable and shared with the state
+	windows   map[ID][][]byte  // see Queue.deduplicationParts; the bytes are immutable and shared with the state
 	retained  retained.Store   // an immutable copy, which Parts encodes
 }
 
@@ -43,11 +43,11 @@ func (f *Snapshot) keep(q *Queue) {
 
 func (f *Snapshot) encode(i int, q *Queue) {
 	f.parts[i] = q.appendSnapshot(nil)
-	if q.windows != nil {
+	if q.windows != nil || q.jobs != nil {
 		if f.windows == nil {
 			f.windows = make(map[ID][][]byte)
 		}
-		f.windows[q.id] = q.windows.parts()
+		f.windows[q.id] = q.deduplicationParts()
 	}
 	if q.schedule != nil {
 		if f.schedules == nil {

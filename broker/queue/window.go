@@ -285,15 +285,15 @@ func (ws *windows) trim(now int64) (removed uint64) {
 	return removed
 }
 
-// DeduplicationIDs returns the number of IDs in the queue's windows. Expired IDs count until they are removed.
+// DeduplicationIDs returns the number of IDs in the queue's windows, and of its unique jobs. Expired IDs count until they are removed.
 func (q *Queue) DeduplicationIDs() uint64 {
 	if q.windows == nil {
-		return 0
+		return q.jobs.Len()
 	}
-	return q.windows.ids
+	return q.windows.ids + q.jobs.Len()
 }
 
-// Duplicates returns the number of messages dropped by the queue's deduplication windows.
+// Duplicates returns the number of messages dropped because of their deduplication IDs.
 func (q *Queue) Duplicates() uint64 {
 	if q.windows == nil {
 		return 0
@@ -345,7 +345,10 @@ func (s *State) trimWindows(m moment, c TrimWindows) Result {
 	})
 }
 
-// parts encodes the windows as immutable byte slices. They form the end of a queue's snapshot. The receiver may be nil.
+// deduplicationParts encodes the windows and the IDs of unique jobs as immutable byte slices. They form the end of a queue's snapshot.
+func (q *Queue) deduplicationParts() [][]byte { return q.jobs.AppendParts(q.windows.parts()) }
+
+// parts encodes the windows. The receiver may be nil.
 //
 //	dropped duplicates uv, windows uv, each as in window.appendParts
 func (ws *windows) parts() [][]byte {

@@ -31,7 +31,7 @@ var queueGroup = declarations{
 
 	// A queue.
 	"queue.Queue": {
-		stored("id name next bytes list dead producers windows schedule stream modified List() ScheduledAfter() DeadLetters()"),
+		stored("id name next bytes list dead producers windows jobs schedule stream modified List() ScheduledAfter() DeadLetters()"),
 		stored("settings revision").notIn(Backup|Standby, "each cluster computes them from its definitions"),
 		stored("sealed").notIn(Backup|Standby, "a deletion counts only once it has reached the definitions"),
 		stored("heldMessages heldBytes").notIn(Backup|Standby, "a copy has no consumers"),
@@ -46,7 +46,8 @@ var queueGroup = declarations{
 	},
 	"queue.Settings": {stored(`Quorum Counting SingleActive Paused MessageTTL Expires MaxLength MaxLengthBytes Overflow VHost
 		DeadLetters DeadLettersWait HasDeadLetterKey DeadLetterExchange DeadLetterKey MaxPriority DefaultPriority Retry RetryMin RetryMax
-		DeliveryLimit ConsumerTimeout Delays Ageless Stream MaxAge SegmentBytes Local GroupKey Deduplication Controls unknown`),
+		DeliveryLimit ConsumerTimeout Delays Ageless Stream MaxAge SegmentBytes Local GroupKey Deduplication Controls
+		FairKey MaxUnacked UniqueJobs unknown`),
 		stored("Name").readAs("queue.Queue.name"),
 	},
 	"queue.Limit":            {stored("Set N")},
@@ -123,6 +124,14 @@ var queueGroup = declarations{
 	},
 	"queue.windows": {stored("list"), stored("dropped").notIn(Backup, "a restored queue's statistics start at zero"), derived("ids")},
 	"queue.window":  {stored("exchange settings blocks"), local("base first end newest peak")},
+	"jobids.Table": {
+		stored("QueuedEntries() ScheduledEntries()"),
+		stored("lists").readAs("jobids.Table.QueuedEntries() jobids.Table.ScheduledEntries()"),
+		derived("taken entries"),
+		local("peak"),
+	},
+	"jobids.page":  {stored("entries"), local("dropped shared")},
+	"jobids.Entry": {stored("Digest"), stored("Number").notIn(Backup, "a restore renumbers scheduled messages")},
 
 	// Transactions.
 	"queue.transactions": {stored("coordinators prepared decisions"), derived("holds")},

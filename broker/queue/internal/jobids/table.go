@@ -1,0 +1,127 @@
+// Package jobids records the deduplication IDs of the messages that a queue holds, for x-deduplication-scope=queued. It is pure.
+package jobids
+
+import (
+	"maps"
+
+	"github.com/warrenmq/warren/internal/varint"
+)
+
+// Digest is the hash of an ID.
+type Digest = [16]byte
+
+// List selects one of a queue's two sequences of numbers.
+type List uint8
+
+// The lists.
+const (
+	Queued List = iota
+	Scheduled
+)
+
+// Table holds the IDs of one queue. The zero value is empty.
+type Table struct {
+	lists [2]pages
+	// taken counts the messages with each ID. There can be several, because a moved or dead-lettered message is never dropped.
+	taken   map[Digest]uint32
+	entries uint64
+	peak    int // the most IDs that the current map has held
+}
+
+// Len returns the number of messages that hold an ID. The receiver may be nil.
+func (t *Table) Len() uint64 {
+	if t == nil {
+		return 0
+	}
+	return t.entries
+}
+
+// Taken reports whether a message holds the ID. The receiver may be nil.
+func (t *Table) Taken(d Digest) bool { return t != nil && t.taken[d] > 0 }
+
+// Take takes an ID for a message that has no number yet. Assign must follow.
+func (t *Table) Take(d Digest) {
+	if t.taken == nil {
+		t.taken = make(map[Digest]uint32)
+	}
+	t.taken[d]++
+	t.entries++
+	t.peak = max(t.peak, len(t.taken))
+}
+
+// Assign records the message for which Take was called. Its number must be the highest in its list.
+func (t *Table) Assign(l List, number uint64, d Digest) { t.lists[l].push(number, d) }
+
+// Free frees the IDs of the messages with numbers from first to last. The receiver may be nil.
+func (t *Table) Free(l List, first, last uint64) {
+	if t == nil || first > last {
+		return
+	}
+	t.lists[l].remove(first, last, func(d Digest) {
+		if n := t.taken[d]; n > 1 {
+			t.taken[d] = n - 1
+		} else {
+			delete(t.taken, d)
+		}
+		t.entries--
+	})
+	// A Go map never shrinks, so copy it to free memory. To keep the copy fast, wait until few IDs remain.
+	if n := len(t.taken); t.peak > 4096 && n <= min(t.peak/8, 1<<16) {
+		smaller := make(map[Digest]uint32, n)
+		maps.Copy(smaller, t.taken)
+		t.taken, t.peak = smaller, n
+	}
+}
+
+// AppendParts appends the table's encoding as immutable byte slices, without copying the entries. The receiver may be nil.
+//
+//	for each list: entries uv, each: number u64, digest
+func (t *Table) AppendParts(parts [][]byte) [][]byte {
+	if t == nil {
+		return parts
+	}
+	for l := range t.lists {
+		parts = t.lists[l].appendParts(parts)
+	}
+	return parts
+}
+
+// Read decodes the output of AppendParts. holds reports whether the queue has a message.
+func Read(r *varint.Reader, holds func(l List, number uint64) bool) *Table {
+	t := new(Table)
+	for _, l := range [...]List{Queued, Scheduled} {
+		previous := uint64(0)
+		for range r.Count(entryBytes) {
+			e := r.Take(entryBytes)
+			if r.Failed() || numberOf(e) <= previous || !holds(l, numberOf(e)) {
+				r.Fail()
+				return nil
+			}
+			previous = numberOf(e)
+			t.Take(digestOf(e))
+			t.Assign(l, previous, digestOf(e))
+		}
+	}
+	return t
+}
+
+// Entry is a message's number and its ID.
+type Entry struct {
+	Number uint64
+	Digest Digest
+}
+
+// QueuedEntries lists the IDs of the queued messages, in order.
+func (t *Table) QueuedEntries() []Entry { return t.lists[Queued].list() }
+
+// ScheduledEntries lists the IDs of the scheduled messages, in order.
+func (t *Table) ScheduledEntries() []Entry { return t.lists[Scheduled].list() }
+
+func (ps pages) list() (list []Entry) {
+	for _, p := range ps {
+		for e := p.entries; len(e) > 0; e = e[entryBytes:] {
+			list = append(list, Entry{numberOf(e), digestOf(e)})
+		}
+	}
+	return list
+}

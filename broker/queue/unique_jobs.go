@@ -1,0 +1,84 @@
+package queue
+
+import "github.com/warrenmq/warren/broker/queue/internal/jobids"
+
+// With Settings.UniqueJobs, a message holds its deduplication ID for as long as it is scheduled or in the queue's list. The queue reads the
+// ID whenever it appends a message, by whatever path. A restore, a standby and a move therefore rebuild the IDs from the messages, and an
+// ID never exists without its message. Messages that arrived before the setting hold no ID.
+
+func (s *Settings) holdsIDs() bool { return s.UniqueJobs && !s.Stream }
+
+// configureJobs applies new settings. A new header starts a new table, because IDs from different headers are unrelated.
+func (q *Queue) configureJobs(before *Settings) {
+	switch {
+	case !q.settings.holdsIDs():
+		q.jobs = nil
+	case q.jobs == nil || q.settings.Deduplication.Header != before.Deduplication.Header:
+		q.jobs = new(jobids.Table)
+	}
+}
+
+// jobID returns the ID that message i of a section holds in this queue, if any.
+func (q *Queue) jobID(m moment, l *load, i uint32) (d jobids.Digest, found bool) {
+	if q.jobs == nil {
+		return d, false
+	}
+	a := &l.readArrivals()[i]
+	found = a.identify(q.settings.Deduplication.Header, m.level)
+	return a.id.digest, found
+}
+
+// isQueuedJob reports whether message i of a section must be dropped because another message holds its ID.
+func (q *Queue) isQueuedJob(m moment, l *load, i uint32) bool {
+	d, found := q.jobID(m, l, i)
+	return found && !l.arrivals[i].exempt && q.jobs.Taken(d)
+}
+
+// takeID takes the ID of an accepted message. A publish does that before it appends the message, to find duplicates within its batch.
+func (q *Queue) takeID(m moment, l *load, i uint32) {
+	if d, found := q.jobID(m, l, i); found {
+		q.jobs.Take(d)
+	}
+}
+
+// assignIDs gives the IDs of messages [i, j) of a section to the numbers from first on.
+func (q *Queue) assignIDs(m moment, l *load, i, j uint32, list jobids.List, first uint64) {
+	if q.jobs == nil {
+		return
+	}
+	for number := first; i < j; i, number = i+1, number+1 {
+		if d, found := q.jobID(m, l, i); found {
+			if !m.idsTaken {
+				q.jobs.Take(d)
+			}
+			q.jobs.Assign(list, number, d)
+		}
+	}
+}
+
+var maxJobIDs uint64 = MaxDeduplicationSize // tests lower it
+
+// hasRoomForIDs reports whether the queue may accept n more messages. It cannot forget an ID without letting a duplicate in, so at the
+// limits on IDs it is full instead.
+func (q *Queue) hasRoomForIDs(m moment, n uint64) bool {
+	ids := q.jobs.Len() + n
+	return q.jobs == nil || ids <= guaranteedIDs || (ids <= maxJobIDs && m.totals.DeduplicationIDs+ids <= MaxDeduplicationIDs)
+}
+
+// restoreJobs decodes the IDs of a queue whose messages are already restored.
+func (q *Queue) restoreJobs(r *reader) error {
+	if !q.settings.holdsIDs() {
+		return nil
+	}
+	q.jobs = jobids.Read(&r.Reader, func(l jobids.List, number uint64) bool {
+		if l == jobids.Scheduled {
+			return q.schedule.find(number) != nil
+		}
+		_, live := q.Lookup(number)
+		return live
+	})
+	if r.Failed() {
+		return malformed("IDs of unique jobs")
+	}
+	return nil
+}
