@@ -27,6 +27,7 @@ type publishCheck uint8
 const (
 	leaseCheck publishCheck = iota
 	doubtCheck
+	settledJobsCheck
 	alarmCheck
 	capacityCheck
 	quotaCheck
@@ -66,6 +67,11 @@ func (s *Session) afterAttend(err error) error {
 
 // admit runs the checks that follow routing.
 func (s *Session) admit(ctx context.Context, p *Publication) error {
+	if s.c.jobs.used.Load() && !s.c.mover {
+		if err := s.checkSettledJobs(ctx, p); err != nil {
+			return err
+		}
+	}
 	w, to, delayed := p.Waiter, p.Route.Queues, p.Route.Delayed
 	if w != nil && len(delayed) > 0 {
 		to, delayed = slices.Concat(to, delayed), nil

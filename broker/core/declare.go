@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -237,7 +238,7 @@ func prepareQueueArguments(t *topology.Topology, q, existing *topology.Queue) er
 	if err := arguments.CheckQueue(q, stored); err != nil || existing != nil {
 		return err
 	}
-	return arguments.CheckRetries(t, q)
+	return cmp.Or(arguments.CheckRetries(t, q), arguments.CheckJobs(t, q))
 }
 
 // checkDeadLetterAccess checks the permissions that a new or changed queue needs for its dead letter exchange.

@@ -68,7 +68,8 @@ var (
 	ErrShutdown = &Error{Kind: Forced, Text: "broker forced connection closure with reason 'shutdown'"}
 	// ErrSessionStopped is returned by Route if the session was stopped while an alarm blocked the publish.
 	ErrSessionStopped = errors.New("the session is stopped")
-	// ErrNoLease is returned by Route if this node cannot confirm that its definitions are current.
+	// ErrNoLease is returned by Route if this node cannot confirm that its definitions are current, or that a publish would not be dropped
+	// as the duplicate of a unique job that the client has already acknowledged.
 	ErrNoLease = errors.New("no metadata lease")
 )
 
@@ -139,7 +140,7 @@ func Classify(err error) *Error {
 	case errors.Is(err, leader.ErrExclusive):
 		kind, text = AccessRefused, resource(err)+" in exclusive use"
 	case errors.Is(err, leader.ErrFilterWithGroups):
-		kind, text = PreconditionFailed, leader.ErrFilterWithGroups.Error()+": remove the filter, or x-group-key from "+resource(err)
+		kind, text = PreconditionFailed, leader.ErrFilterWithGroups.Error()+" or a fair key: remove the filter, or x-group-key or x-fair-key from "+resource(err)
 	case errors.Is(err, leader.ErrFrozen):
 		kind, text = PreconditionFailed, resource(err)+": "+leader.ErrFrozen.Error()
 	case errors.Is(err, leader.ErrInUse):

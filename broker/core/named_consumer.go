@@ -263,7 +263,7 @@ type wrapper interface {
 	record(outcome leader.Outcome, ranges []queue.Range)
 }
 
-var _ = []wrapper{(*namedSubscription)(nil), (*watchedSubscription)(nil), (*adaptedSubscription)(nil)}
+var _ = []wrapper{(*namedSubscription)(nil), (*watchedSubscription)(nil), (*jobSubscription)(nil), (*adaptedSubscription)(nil)}
 
 func (n *namedSubscription) unwrap() Subscription   { return n.Subscription }
 func (w *watchedSubscription) unwrap() Subscription { return w.Subscription }

@@ -125,6 +125,7 @@ func (s *Session) getSource(ctx context.Context, name string) (from Source, err 
 func (c *Client) take(ctx context.Context, from Source, r inflight.Get) (f Fetched, ok bool, err error) {
 	f.Source = from
 	f.Delivery, f.Remaining, f.Subscription, ok, err = ConsumptionOf(c.cfg.Queues).Fetch(ctx, from.Queue.ID, r)
+	c.watchFetchedJob(&f)
 	return f, ok, err
 }
 

@@ -285,14 +285,23 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink c
 		watched = &watchedSubscription{Sink: sink, k: k}
 		sink = watched
 	}
+	noAck := k.NoAck && k.localFilter == nil
+	var jobs *jobSubscription
+	if !noAck && !k.Browse && k.Type != stats.Stream {
+		jobs = &jobSubscription{Sink: sink, jobs: &c.jobs, queue: k.Queue.ID}
+		sink = jobs
+	}
 	opened, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
-		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
+		Tag: k.Tag, NoAck: noAck, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse, SeekLater: true,
 	}, k.Memory, sink)
 	if err != nil {
 		return nil, err
 	}
 	sub := completeSubscription(opened)
+	if jobs != nil {
+		jobs.Subscription, sub = sub, jobs
+	}
 	if named != nil {
 		named.Subscription, sub = sub, named
 	}

@@ -9,8 +9,8 @@
 //
 //   - It delivers a message only while the Log reports that no other node can be the leader.
 //   - A message is never held by two subscriptions at once.
-//   - Ready messages are delivered by priority, then by sequence number. Only message groups and consumer filters
-//     can skip a ready message.
+//   - Ready messages are delivered by priority, then by sequence number. Only message groups, fair keys and consumer
+//     filters can skip a ready message.
 //   - With message groups, messages with the same key are delivered in order, to one subscription at a time.
 //   - A delivery has the redelivered flag if any client may have seen the message.
 //

@@ -220,7 +220,7 @@ func (e *Engine) touched(id queue.ID) {
 func busy(sq *queue.Queue) bool {
 	s := sq.Settings()
 	return sq.PendingDeadLetters() > 0 || sq.Timed() ||
-		s.MessageTTL.Set || s.Expires.Set || s.MaxLength.Set || s.MaxLengthBytes.Set || s.MaxAge.Set
+		s.MessageTTL.Set || s.Expires.Set || s.MaxLength.Set || s.MaxLengthBytes.Set || s.MaxAge.Set || s.FairKey != ""
 }
 
 func arrives(s *queue.State, id queue.ID) bool {

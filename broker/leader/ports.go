@@ -30,7 +30,7 @@ var (
 	ErrNotEmpty = errcode.NotEmpty.Wrap(errors.New("queue not empty"))
 )
 
-// ErrFilterWithGroups is returned for a consumer filter on a queue with message groups. The combination is refused because a message that
+// ErrFilterWithGroups is returned for a consumer filter on a queue with message groups or a fair key. The combination is refused because a message that
 // matched no filter would never be delivered, and would block all later messages with the same key.
 var ErrFilterWithGroups = errors.New("x-filter cannot be used on a queue with message groups")
 
@@ -85,9 +85,13 @@ const (
 type Delivery struct {
 	Seq         uint64
 	Redelivered bool
-	Returned    uint32 // how often the message has been requeued
-	Failed      uint32 // how many of those requeues count toward the delivery limit
-	Message     queue.Message
+	// UniqueJob means that the message holds its deduplication ID until its settlement is committed.
+	UniqueJob bool
+	// Limited means that the queue limits its unacknowledged messages, so other deliveries may be waiting for the settlement.
+	Limited  bool
+	Returned uint32 // how often the message has been requeued
+	Failed   uint32 // how many of those requeues count toward the delivery limit
+	Message  queue.Message
 	// Lease is set by the edge on deliveries that need an acknowledgement. Once the lease has expired, the delivery must carry the
 	// redelivered flag.
 	Lease *Lease

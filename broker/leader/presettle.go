@@ -52,7 +52,8 @@ func (q *queueRuntime) reviewOffer(dispatched bool) {
 		return
 	}
 	messages, bytes := q.dispatch.NoAckCredit(presettleAhead)
-	if !dispatched || messages == 0 || q.msgs.ReportsUnacked() || e.resigning || e.control.gathering.disabled {
+	// A unique job must be removed before it is delivered, or its consumer could not publish it again.
+	if !dispatched || messages == 0 || q.settings.UniqueJobs || q.msgs.ReportsUnacked() || e.resigning || e.control.gathering.disabled {
 		q.withdrawOffer()
 		return
 	}

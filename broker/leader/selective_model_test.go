@@ -22,7 +22,7 @@ import (
 )
 
 // The test runs random clients, delayed commits and leader changes. An oracle checks the results by tracking each message's holder.
-func TestGroupsAndFiltersAgainstAnOracle(t *testing.T) {
+func TestDispatchersAgainstAnOracle(t *testing.T) {
 	seeds := testtier.Size[uint64](4, 200)
 	for name, settings := range map[string]queue.Settings{
 		"groups":                  {GroupKey: "header:key"},
@@ -31,6 +31,13 @@ func TestGroupsAndFiltersAgainstAnOracle(t *testing.T) {
 		"groups and a limit":      {GroupKey: "header:key", MaxLength: limit(1 << 20), Overflow: queue.RejectPublish},
 		"filters":                 {},
 		"filters and priorities":  {MaxPriority: 2},
+
+		"fair":                    {FairKey: "header:key"},
+		"fair and priorities":     {FairKey: "header:key", MaxPriority: 2},
+		"fair and retry delays":   {FairKey: "header:key", Retry: queue.RetryAll, RetryMin: limit(500), RetryMax: limit(500)},
+		"fair and max-unacked":    {FairKey: "header:key", MaxUnacked: 4},
+		"groups and max-unacked":  {GroupKey: "header:key", MaxUnacked: 4},
+		"filters and max-unacked": {MaxUnacked: 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range seeds {
@@ -65,6 +72,7 @@ type oracle struct {
 	slow     *slowLog
 	settings queue.Settings
 	filters  bool
+	fair     bool // the queue began with a fair key
 
 	edges    [2]*leader.Attachment
 	messages map[uint64]*oracleMessage
@@ -81,7 +89,8 @@ type oracle struct {
 
 func newOracle(t *testing.T, settings queue.Settings, seed uint64) *oracle {
 	o := &oracle{
-		rng: rand.New(rand.NewPCG(seed, 1)), seed: seed, slow: new(slowLog), settings: settings, filters: settings.GroupKey == "", exact: true,
+		rng: rand.New(rand.NewPCG(seed, 1)), seed: seed, slow: new(slowLog), settings: settings, exact: true,
+		filters: settings.GroupKey == "" && settings.FairKey == "", fair: settings.FairKey != "",
 		messages: make(map[uint64]*oracleMessage), clients: make(map[uint64]*oracleClient),
 	}
 	o.rig = newRig(t, leader.Config{Log: o.slow})
@@ -191,6 +200,9 @@ func (o *oracle) step() {
 			o.failf("purge: %v", err)
 		}
 		maps.DeleteFunc(o.messages, func(_ uint64, m *oracleMessage) bool { return m.holder == nil })
+	case n == 97 && o.settings.MaxUnacked > 0:
+		o.settings.MaxUnacked = 1 + o.rng.Uint32N(6)
+		o.configure(o.settings)
 	case n > 96 && o.seed%3 == 0:
 		o.sleep()
 	}
@@ -305,10 +317,14 @@ func (o *oracle) failOver() {
 
 func (o *oracle) toggleGroups() {
 	o.exact, o.pauses = false, true
-	if o.settings.GroupKey == "" {
-		o.settings.GroupKey = "header:key"
+	key := &o.settings.GroupKey
+	if o.fair {
+		key = &o.settings.FairKey
+	}
+	if *key == "" {
+		*key = "header:key"
 	} else {
-		o.settings.GroupKey = ""
+		*key = ""
 	}
 	o.configure(o.settings)
 }
@@ -340,6 +356,9 @@ func (o *oracle) check() {
 	if o.holding || o.settings.Retry != queue.RetryAtOnce {
 		return
 	}
+	if o.settings.FairKey != "" {
+		o.checkFairness(delivered)
+	}
 	for _, c := range o.clients {
 		if o.filters && !slices.IsSorted(delivered[c]) {
 			o.failf("client %d got the positions %v", c.id, delivered[c])
@@ -352,8 +371,43 @@ func (o *oracle) check() {
 				o.failf("client %d got a message after %d, which is still ready", c.id, seq)
 			}
 			mayPause := o.pauses && !o.filters && slices.ContainsFunc(o.heldBy(c), func(h uint64) bool { return o.messages[h].key == m.key })
-			if c.active && c.consumer.Messages > 0 && !mayPause {
+			if c.active && c.consumer.Messages > 0 && !mayPause && !o.atLimit() {
 				o.failf("client %d has credit, but does not get message %d", c.id, seq)
+			}
+		}
+	}
+}
+
+func (o *oracle) atLimit() bool {
+	unacked := 0
+	for _, m := range o.messages {
+		if m.holder != nil {
+			unacked++
+		}
+	}
+	return o.settings.MaxUnacked > 0 && unacked >= int(o.settings.MaxUnacked)
+}
+
+// checkFairness checks the deliveries of one step, whose order across clients is unknown. None may have overtaken a message of its key,
+// or gone to a key with more unacknowledged messages than a key that still waits.
+func (o *oracle) checkFairness(delivered map[*oracleClient][]uint64) {
+	unacked := make(map[int]int)
+	for _, m := range o.messages {
+		if m.holder != nil {
+			unacked[m.key]++
+		}
+	}
+	for c, positions := range delivered {
+		for _, at := range positions {
+			m := o.messages[at&(1<<32-1)]
+			for seq, ready := range o.messages {
+				switch {
+				case c.consumer.NoAck, ready.holder != nil:
+				case ready.key == m.key && position(seq, ready) < at:
+					o.failf("message %d has overtaken %d of the same key", at&(1<<32-1), seq)
+				case unacked[m.key]-1 > unacked[ready.key]:
+					o.failf("key %d was served, although key %d waits; unacknowledged by key: %v", m.key, ready.key, unacked)
+				}
 			}
 		}
 	}
@@ -387,6 +441,8 @@ func (o *oracle) deliver(c *oracleClient, d *leader.Delivery) uint64 {
 	switch {
 	case m == nil || m.holder != nil:
 		o.failf("message %d is delivered, but is not ready", d.Seq)
+	case o.atLimit() && !c.consumer.NoAck: // a no-ack delivery may precede those that are listed before it
+		o.failf("message %d is delivered beyond the limit of %d", d.Seq, o.settings.MaxUnacked)
 	case o.refusal(c, d.Seq) != "":
 		o.failf("client %d got message %d, but %s", c.id, d.Seq, o.refusal(c, d.Seq))
 	case m.sent && !d.Redelivered, o.exact && !m.sent && d.Redelivered:

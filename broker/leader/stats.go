@@ -36,7 +36,7 @@ type Figures struct {
 	Events      stats.Tally // event counts since this node became the leader, except that Published covers the queue's lifetime
 
 	Duplicates       uint64 // messages dropped by deduplication since the queue was created
-	DeduplicationIDs uint64 // the number of IDs in the queue's deduplication windows
+	DeduplicationIDs uint64 // the number of IDs in the queue's deduplication windows, and of its unique jobs
 
 	RemoteBytes uint64 `json:",omitempty"` // the part of a stream's Bytes that is in the object store
 	RemoteKnown bool   `json:",omitempty"` // false unless the queue is a stream, and in the reports of older releases
@@ -52,6 +52,7 @@ type Figures struct {
 	NewLosses map[queue.Counter]uint64 `json:",omitempty"` // set only by Engine.Changed: the messages lost since its previous call
 
 	GroupStats
+	Jobs *JobStats `json:",omitempty"` // nil unless the queue has a setting for job queues
 
 	Details // set only if a single queue is requested
 }
@@ -117,14 +118,15 @@ type statistics struct {
 
 // of returns the statistics of one queue. The caller holds the state's lock.
 func (t *statistics) of(sq *queue.Queue) Figures {
+	settings := sq.Settings()
 	f := Figures{
-		Queue: sq.ID(), VHost: sq.Settings().VHost,
+		Queue: sq.ID(), VHost: settings.VHost,
 		Ready: sq.Messages(), DeadLetters: sq.PendingDeadLetters(), DeadBytes: sq.PendingDeadLetterBytes(), Bytes: sq.Bytes(), Published: sq.Published(),
 		Spilled: t.spilled(sq), Scheduled: sq.Scheduled(),
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	f.RestoreIncomplete = sq.RestoreProgress().Backup != 0 && !sq.RestoreProgress().Complete
-	f.GroupKey, f.IsStream, f.Copying = sq.Settings().GroupKey, sq.Settings().Stream, sq.Copying()
+	f.GroupKey, f.IsStream, f.Copying, f.Jobs = settings.GroupKey, settings.Stream, sq.Copying(), newJobStats(&settings)
 	if f.IsStream {
 		_, f.RemoteBytes = sq.Offloaded()
 		f.RemoteKnown = true
@@ -142,6 +144,9 @@ func (t *statistics) of(sq *queue.Queue) Figures {
 	f.Starved = f.Consumers > 0 && f.Ready > f.Delayed
 	d := q.dispatch.Stats(sq, f.Ready)
 	f.KeysOwned, f.KeyWaiting, f.Unread = d.KeysOwned, d.KeyWaiting, d.Unread
+	if f.Jobs != nil {
+		q.addJobStats(&f, d)
+	}
 	if q.events != nil {
 		f.Events = *q.events
 	}
@@ -312,6 +317,8 @@ type Details struct {
 	// NextRetry and LastRetry are the due times of the earliest and latest delayed retries. Both are zero if no retry is pending.
 	NextRetry, LastRetry time.Time
 
+	FairBacklogs []KeyBacklog `json:",omitempty"` // the keys of a fair queue with the most ready messages, the largest first
+
 	Stream *StreamDetails `json:",omitempty"` // nil unless the queue is a stream
 }
 
@@ -363,6 +370,7 @@ func (t *statistics) details(sq *queue.Queue) Details {
 	}
 	if q != nil {
 		d.NextRetry, d.LastRetry = q.msgs.Delays()
+		d.FairBacklogs = q.dispatch.LargestBacklogs(listedKeys)
 	}
 	return d
 }

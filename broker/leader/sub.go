@@ -53,15 +53,19 @@ func (s Start) position(sq *queue.Queue) uint64 {
 	return sq.NextSeq()
 }
 
-func deliveryOf(d *dispatch.Delivery) Delivery {
-	return Delivery{Seq: d.Seq, Redelivered: d.Redelivered, Returned: d.Returned, Failed: d.Failed, Message: d.Message}
+func (s *sub) deliveryOf(d *dispatch.Delivery) Delivery {
+	settings := &s.q.settings
+	return Delivery{
+		Seq: d.Seq, Redelivered: d.Redelivered, UniqueJob: settings.UniqueJobs, Limited: settings.MaxUnacked > 0,
+		Returned: d.Returned, Failed: d.Failed, Message: d.Message,
+	}
 }
 
 func (s *sub) Append(d dispatch.Delivery, more int) {
 	if s.list == nil {
 		s.list = make([]Delivery, 0, 1+more)
 	}
-	s.list = append(s.list, deliveryOf(&d))
+	s.list = append(s.list, s.deliveryOf(&d))
 	s.spend(dispatch.Cost(&d.Message))
 }
 
@@ -108,7 +112,7 @@ func (s *sub) SendGot(d dispatch.Delivery, noAck bool) bool {
 		return false
 	}
 	s.q.e.deliveryEvents.Add(1)
-	got := Got{Sub: s.id, OK: true, Delivery: deliveryOf(&d), Remaining: s.q.msgs.ReadyCount()}
+	got := Got{Sub: s.id, OK: true, Delivery: s.deliveryOf(&d), Remaining: s.q.msgs.ReadyCount()}
 	s.count([]Delivery{got.Delivery}, stats.Get, stats.GetNoAck, noAck)
 	s.spend(got.Delivery.Cost())
 	s.deliver(got)
@@ -124,7 +128,7 @@ func (s *sub) SendEmpty() {
 func (s *sub) SendActive(active bool) { s.at.out.Send(Active{Sub: s.id, Active: active}) }
 
 func (s *sub) CancelFiltered() {
-	s.q.e.cfg.Logger.Warn("consumer canceled: it has a filter, and its queue now has message groups",
+	s.q.e.cfg.Logger.Warn("consumer canceled: it has a filter, and its queue now has message groups or a fair key",
 		"vhost", s.q.settings.VHost, "queue", s.q.settings.Name, "consumer", s.Tag)
 	s.sendCancelled(ErrFilterWithGroups)
 	delete(s.at.subs, s.id)

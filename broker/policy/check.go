@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -58,8 +59,10 @@ func CheckLevel(p *Policy, cluster uint64) error {
 			return level.Require("policy key '"+name+"'", s.Level, cluster)
 		}
 	}
-	if p.Silences("leak_suspected") && cluster < level.Sixth {
-		return level.Require("silencing the finding leak_suspected", level.Sixth, cluster)
+	for _, kind := range [...]string{"fairness_limited", "leak_suspected", "unacked_limit_reached", "unique_jobs_blocked"} {
+		if p.Silences(kind) && cluster < level.Sixth {
+			return level.Require("silencing the finding "+kind, level.Sixth, cluster)
+		}
 	}
 	if _, err := compileAt(cluster, p.Pattern); err != nil {
 		return level.Require("pattern '"+p.Pattern+"'", level.Second, cluster)
@@ -108,7 +111,7 @@ func checkDefinition(definition map[string]any, operator bool) string {
 			return fault
 		}
 	}
-	if fault := checkRetry(definition); fault != "" {
+	if fault := cmp.Or(checkRetry(definition), checkJobs(definition)); fault != "" {
 		return fault
 	}
 	if unknown != nil {
@@ -143,6 +146,19 @@ func checkRetry(definition map[string]any) string {
 		return "delayed-retry-min is required when delayed-retry-type is " + kind
 	case hasLeast && hasMost && least > most:
 		return fmt.Sprintf("delayed-retry-max (%d) must not be smaller than delayed-retry-min (%d)", most, least)
+	}
+	return ""
+}
+
+// checkJobs refuses keys for job queues that another key of the same policy would defeat.
+func checkJobs(definition map[string]any) string {
+	has := func(s *setting.Setting) bool { return s.InDefinition(definition) != nil }
+	switch queued := setting.DeduplicationScope.InDefinition(definition) == "queued"; {
+	case has(setting.FairKey) && has(setting.GroupKey):
+		return "fair-key cannot be combined with group-key, because message groups choose the next message themselves"
+	case queued && (has(setting.CacheTTL) || has(setting.CacheSize)):
+		return "cache-ttl and cache-size cannot be combined with the deduplication-scope queued, " +
+			"under which an ID is taken exactly while its message is in the queue"
 	}
 	return ""
 }

@@ -19,14 +19,16 @@ import (
 // Deliveries are sent as one byte string, so that an edge can decode them without copying the bodies:
 //
 //	delivery: uvarint seq, flags, uvarint returned, uvarint failed, [extensions], exchange, routing key, properties, body
-//	flags: 1 = redelivered, 2 = has extensions, 4 = was dead-lettered
+//	flags: 1 = redelivered, 2 = has extensions, 4 = was dead-lettered, 8 = unique job, 16 = limited
 //
 // Strings and byte slices have a uvarint length prefix. Extensions require cluster level 2, which guarantees that every node can decode
-// them. Older releases ignore flag 4.
+// them. Older releases ignore flag 4, and flags 8 and 16 need level 6.
 const (
 	flagRedelivered  = 1
 	flagExtensions   = 2
 	flagDeadLettered = 4
+	flagUniqueJob    = 8
+	flagLimited      = 16
 )
 
 var errDeliveries = errors.New("malformed batch of deliveries from the queue leader")
@@ -47,6 +49,12 @@ func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 	}
 	if d.Message.Died {
 		flags |= flagDeadLettered
+	}
+	if d.UniqueJob {
+		flags |= flagUniqueJob
+	}
+	if d.Limited {
+		flags |= flagLimited
 	}
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, uint64(d.Returned))
@@ -91,7 +99,7 @@ func intern(last *string, b []byte) string {
 func (r *reader) delivery() (d leader.Delivery, err error) {
 	d.Seq = r.Uvarint()
 	flags := r.Byte()
-	d.Redelivered = flags&flagRedelivered != 0
+	d.Redelivered, d.UniqueJob, d.Limited = flags&flagRedelivered != 0, flags&flagUniqueJob != 0, flags&flagLimited != 0
 	d.Returned, d.Failed = r.Uvarint32(), r.Uvarint32()
 	var extensions queue.Extensions
 	if flags&flagExtensions != 0 {

@@ -38,6 +38,7 @@ type subscription struct {
 	unacked   leader.RequeueCounts // requeue count of each unacknowledged message, by sequence number
 	next      uint64               // next sequence number for a stream consumer or browser; 0 if not known yet
 	active    bool                 // false while another consumer is the single active consumer
+	limited   bool                 // see leader.Delivery.Limited
 	queued    bool
 	requested bool                                // whether Subscribe or Get was sent over the current link
 	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
@@ -323,7 +324,7 @@ func (s *subscription) recordOutcomes(kind leader.Outcome, ranges []queue.Range)
 	}
 	// Without credit, no delivery can add to these outcomes, so only the leader can gather them with others.
 	stalled := last && s.consumer.Messages >= 0 && s.messages <= 0
-	s.a.queue(s, stalled || kind == leader.Unseen)
+	s.a.queue(s, stalled || s.limited || kind == leader.Unseen)
 }
 
 // recordOutcome records the outcome of one message. It ignores a message not held by s. The caller holds a.mu.
@@ -469,7 +470,7 @@ func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (c
 			s.next = list[i].Seq + 1
 		} else if !s.consumer.NoAck {
 			s.unacked.Set(list[i].Seq, list[i].Returned)
-			list[i].Lease = lease
+			list[i].Lease, s.limited = lease, list[i].Limited
 		}
 	}
 	if s.reads() && !s.consumer.NoAck {

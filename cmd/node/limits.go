@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/protocol/amqp10"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/alarm"
@@ -148,8 +149,18 @@ func (b *builder) newMemory() *memory.Monitor {
 	m.Measure(budget.Caches, b.removed.Bytes)
 	m.Measure(budget.Queued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
 	m.Measure(budget.Queued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
+	m.Measure(budget.Queued, b.deduplicationMemory)
 	m.Measure(budget.Queued, func() int64 { return b.retained.Memory() })
 	return m
+}
+
+// deduplicationMemory estimates the memory of the deduplication IDs in this node's replicas.
+func (b *builder) deduplicationMemory() (bytes int64) {
+	const idBytes = 75
+	for _, g := range b.cluster.Host.Groups() {
+		g.Locked(func(s *queue.State) { bytes += idBytes * int64(s.Totals().DeduplicationIDs) })
+	}
+	return bytes
 }
 
 // followWatermark passes a new memory watermark to the memory budget and to the Config.MemoryLimit callback.

@@ -15,7 +15,7 @@ const (
 	defaultBackoffMax = 60 * 60 * 1000
 )
 
-// Apply writes the effective settings to s, except for deduplication.
+// Apply writes the effective settings to s, except for the deduplication window.
 func (in *Inputs) Apply(s *queue.Settings) {
 	s.MaxLengthBytes = in.limit(MaxLengthBytes)
 	s.ConsumerTimeout = in.limit(ConsumerTimeout)
@@ -47,7 +47,11 @@ func (in *Inputs) Apply(s *queue.Settings) {
 		s.MaxPriority, s.DefaultPriority = quorumPriority, quorumDefaultPriority
 	}
 	in.applyRetries(s)
+	key, _ = in.value(FairKey).(string)
+	s.FairKey, s.MaxUnacked, s.UniqueJobs = queue.GroupKey(key), uint32(in.limit(MaxUnacked).N), in.uniqueJobs()
 }
+
+func (in *Inputs) uniqueJobs() bool { return in.value(DeduplicationScope) == "queued" }
 
 func (in *Inputs) applyRetries(s *queue.Settings) {
 	// Every release stores these two even if retries are not delayed.

@@ -11,6 +11,8 @@ const (
 	SafeDeadLettering Condition = "dead-letter-exchange, and an overflow other than drop-head"
 	Retries           Condition = "both delayed-retry-type and delayed-retry-min"
 	Deduplicating     Condition = "message-deduplication"
+	Windowed          Condition = "message-deduplication, with the deduplication-scope window"
+	Ungrouped         Condition = "a queue without group-key"
 	Replication       Condition = "a replicated queue"
 	Shared            Condition = "a queue that is neither exclusive nor internal"
 )
@@ -28,9 +30,16 @@ func (in *Inputs) unmet(s *Setting, v any) string {
 		}
 	case Retries:
 		return in.retriesOff(s)
-	case Deduplicating:
+	case Deduplicating, Windowed:
 		if in.value(Deduplicate) != true {
 			return "message-deduplication is not turned on"
+		}
+		if s.Needs == Windowed && in.uniqueJobs() {
+			return "deduplication-scope is queued, so an ID is taken exactly while its message is in the queue"
+		}
+	case Ungrouped:
+		if in.value(GroupKey) != nil {
+			return "the queue has a group-key, and message groups choose the next message themselves"
 		}
 	case Shared:
 		if in.Private {

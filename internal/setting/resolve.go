@@ -60,7 +60,7 @@ func (in *Inputs) Resolve(s *Setting) Result {
 
 // DefaultMatters reports whether the queue depends on the Default of a setting that nothing sets.
 func (in *Inputs) DefaultMatters(s *Setting) bool {
-	return s.Queues&in.Type != 0 && slices.ContainsFunc(s.Refines, func(refined *Setting) bool {
+	return s.Queues&in.Type != 0 && in.unmet(s, s.Default) == "" && slices.ContainsFunc(s.Refines, func(refined *Setting) bool {
 		v := in.value(refined)
 		return v != nil && v != false
 	})

@@ -175,14 +175,14 @@ var (
 	CacheTTL = define(Setting{
 		Key: "cache-ttl", Description: "How long to remember an ID, 1 hour by default",
 		Values: windowValues("milliseconds", queue.MaxDeduplicationTTL), Default: int64(queue.DefaultDeduplicationTTL), Refines: []*Setting{Deduplicate},
-		In: anywhere, Queues: allTypes, Level: level.Third, Needs: Deduplicating, Precedence: Capped, Removes: Duplicates,
+		In: anywhere, Queues: allTypes, Level: level.Third, Needs: Windowed, Precedence: Capped, Removes: Duplicates,
 		Argument: Argument{Check: WithDeduplication, NotInHeaders: true},
 		Policy:   Policy{Prefixed: true},
 	})
 	CacheSize = define(Setting{
 		Key: "cache-size", Description: "How many IDs to remember, 250,000 by default",
 		Values: windowValues("IDs", queue.MaxDeduplicationSize), Default: int64(queue.DefaultDeduplicationSize), Refines: []*Setting{Deduplicate},
-		In: anywhere, Queues: allTypes, Level: level.Third, Needs: Deduplicating, Precedence: Capped, Removes: Duplicates,
+		In: anywhere, Queues: allTypes, Level: level.Third, Needs: Windowed, Precedence: Capped, Removes: Duplicates,
 		Argument: Argument{Check: WithDeduplication},
 		Policy:   Policy{Prefixed: true},
 	})
@@ -192,6 +192,27 @@ var (
 		In:     InArgument, Queues: allTypes, Level: level.Third, Needs: Deduplicating, Removes: Duplicates,
 		Argument: Argument{Check: WithDeduplication, NotInHeaders: true},
 	})
+)
+
+// Job queues.
+var (
+	DeduplicationScope = define(Setting{
+		Key: "deduplication-scope", Description: "How long an ID is taken: for cache-ttl (window, the default), or while its message is in the queue (queued)",
+		Values: keywords("window", "queued"), In: anywhere, Queues: queues, Level: level.Sixth, Needs: Deduplicating, Removes: Duplicates,
+	})
+	MaxUnacked = define(Setting{
+		Key: "max-unacked", Description: "The maximum number of unacknowledged messages, over all consumers",
+		Values: integers(1, math.MaxInt32, "a whole number of messages from 1 to 2147483647"),
+		In:     anywhere, Queues: queues, Level: level.Sixth, Precedence: Lowest, Merge: Lowest,
+	})
+	FairKey = define(Setting{
+		Key: "fair-key", Description: "Names the part of a message by which deliveries are shared fairly, such as a tenant",
+		Values: Values{Type: Grouping, Text: GroupKeyValues}, In: anywhere, Queues: queues, Level: level.Sixth, Needs: Ungrouped,
+		Argument: Argument{NotInHeaders: true},
+	})
+
+	// Jobs lists the settings of job queues.
+	Jobs = []*Setting{DeduplicationScope, MaxUnacked, FairKey}
 )
 
 func windowValues(unit string, most int64) Values {
@@ -286,9 +307,9 @@ var (
 		// The state machine validates policies, so a new kind of finding needs a new level in policy.CheckLevel.
 		Values: Values{Type: Keywords, Text: `a list of kinds of findings, such as ["no_consumers"]`, Words: []string{
 			"clients_refused", "consumer_rejecting", "consumers_not_acknowledging", "dead_letter_loop", "dead_letter_target_missing",
-			"dead_letters_accumulating", "dead_letters_pending", "deliveries_stalled", "leak_suspected", "link_failing", "messages_discarded",
-			"messages_skipped", "no_consumers", "publishes_refused", "queue_growing", "queue_paused", "redelivery_loop",
-			"stream_copy_unfinished", "unroutable_messages",
+			"dead_letters_accumulating", "dead_letters_pending", "deliveries_stalled", "fairness_limited", "leak_suspected", "link_failing",
+			"messages_discarded", "messages_skipped", "no_consumers", "publishes_refused", "queue_growing", "queue_paused", "redelivery_loop",
+			"stream_copy_unfinished", "unacked_limit_reached", "unique_jobs_blocked", "unroutable_messages",
 		}},
 	})
 	_               = federation("federation-upstream", "one upstream", "an upstream's name")

@@ -71,6 +71,7 @@ func (f nodeFields) setDefinitions(s *Script) {
 func (f nodeFields) setQueues(s *Script) {
 	s.fillQueue("ranked", wire.Table{"x-max-priority": int32(5)}, "requeued", "claimed")
 	s.fillQueue("restored", nil)
+	s.fillQueue("jobs", uniqueJobs(), "queued")
 	s.fillQueue("unlimited", nil)
 	s.fillQueue("limited", wire.Table{"x-max-length-bytes": int32(999)})
 	s.fillQueue("stream", wire.Table{"x-queue-type": "stream"}, "trimmed", "kept")
@@ -80,6 +81,7 @@ func (f nodeFields) setQueues(s *Script) {
 		&wire.QueueBind{Exchange: "once", Queue: "ranked"})
 	s.publishIDs("once", "", wire.Table{"id": "1"}, "first", "duplicate")
 	s.publishIDs("", "ranked", wire.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()}, "scheduled")
+	s.publishIDs("", "jobs", wire.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()}, "scheduled")
 	s.AwaitConfirms(time.Minute)
 
 	ranked, stream, dead, first := f.id("ranked"), f.id("stream"), f.id("dead"), []queue.Range{{First: 1, Last: 1}}

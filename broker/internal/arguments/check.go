@@ -117,13 +117,7 @@ func CheckRetries(t *topology.Topology, declared *topology.Queue) error {
 	if _, fault := policy.RetryFault(q.Arguments, nil, nil); fault == "" {
 		return nil
 	}
-	effective := func(operator bool) *policy.Policy {
-		if list := t.MatchingPolicies(q.VHost, operator, policy.KindOf(q.Arguments), q.Name); len(list) > 0 {
-			return list[0]
-		}
-		return nil
-	}
-	key, fault := policy.RetryFault(q.Arguments, effective(false), effective(true))
+	key, fault := policy.RetryFault(q.Arguments, matchingPolicy(t, &q, false), matchingPolicy(t, &q, true))
 	if fault == "" {
 		return nil
 	}

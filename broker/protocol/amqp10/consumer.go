@@ -154,9 +154,10 @@ func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, 
 	return head, rest, nil
 }
 
-func (k *consumer) encoded() {
+// encoded is called before d is written. A pre-settled unique job is acknowledged at once, because the client may publish it again.
+func (k *consumer) encoded(d *core.Delivery) {
 	k.sent++
-	if k.sent == len(k.queued) || k.sent == maxSentBatch {
+	if d.UniqueJob || k.sent == len(k.queued) || k.sent == maxSentBatch {
 		k.flushSentLocked()
 	}
 }

@@ -76,7 +76,7 @@ type sender interface {
 	// calls it immediately before the write, with session.mu held.
 	encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error)
 	// encoded is called after encode, once the message's last frame has been built. The caller holds session.mu.
-	encoded()
+	encoded(d *core.Delivery)
 }
 
 // endpoint returns the link's receiver or sender, or nil if the attach was refused.

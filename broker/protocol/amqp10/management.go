@@ -165,7 +165,7 @@ func (managementResponses) encode(dst []byte, _ *outgoing, _ time.Time) ([]byte,
 	return dst, [3][]byte{}, errors.New("management response without a payload")
 }
 
-func (managementResponses) encoded() {}
+func (managementResponses) encoded(*core.Delivery) {}
 
 func (managementRequests) close(context.Context, ending)  {}
 func (managementResponses) close(context.Context, ending) {}

@@ -194,7 +194,7 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, follows uint64, now t
 		case !t.More:
 			if item.delivery.Consumer != nil {
 				b.deliveries = append(b.deliveries, item.delivery)
-				item.link.sender.encoded()
+				item.link.sender.encoded(&item.delivery)
 			}
 			q.pop()
 		case first && item.payload == nil:

@@ -104,10 +104,10 @@ func isMistyped(f *frame.Frame, kind arguments.Kind, name string) bool {
 	return string(f.Command) == "SUBSCRIBE" && strings.HasPrefix(strings.ToLower(name), "x") && kind.Suggest(name) != ""
 }
 
-// isGroupKeyArgument reports whether a header is the x-group-key queue argument, which enables message groups. A SEND may also use this
-// header to name the message's own group. On a SEND, it is therefore an argument only if its value is a valid queue.GroupKey.
+// isGroupKeyArgument reports whether a header is the queue argument x-group-key or x-fair-key. A SEND may also use such a header
+// for the message's own key. On a SEND, it is therefore an argument only if its value is a valid queue.GroupKey.
 func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
-	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || arguments.IsGroupKey(value))
+	return (string(name) == "x-group-key" || string(name) == "x-fair-key") && (string(f.Command) == "SUBSCRIBE" || arguments.IsGroupKey(value))
 }
 
 // isWindowArgument reports whether a header is a queue argument that configures deduplication. That is possible only on a SUBSCRIBE. On a

@@ -17,6 +17,8 @@ type dispatcher interface {
 	// wake is called when c may have gained credit.
 	wake(c *Consumer)
 
+	// prepare begins every pass, even if the queue is paused or has no consumers.
+	prepare()
 	// serve makes one pass. It responds to pending basic.get requests, then delivers to consumers with credit.
 	serve()
 	// get takes one message for basic.get.
@@ -29,6 +31,7 @@ type dispatcher interface {
 	awaitsCommit() bool
 	// stats is called with the state locked. ready is the number of ready messages.
 	stats(sq *queue.Queue, ready uint64) Stats
+	largestBacklogs(n int) []KeyBacklog
 }
 
 // outcome is the result of looking for a message.
@@ -54,7 +57,11 @@ type Traits struct {
 }
 
 // Stats are the statistics that depend on the dispatcher. See leader.Figures.
-type Stats struct{ KeysOwned, KeyWaiting, Unread uint64 }
+type Stats struct {
+	KeysOwned, KeyWaiting, Unread uint64
+	FairKeys, Unscanned           uint64
+	ShortOfMemory                 bool
+}
 
 // choose selects the dispatcher. It runs whenever the settings or the consumers change.
 func (q *Queue) choose() {
@@ -66,10 +73,17 @@ func (q *Queue) choose() {
 		if g, ok := q.dispatcher.(*grouped); !ok || g.source != q.settings.GroupKey {
 			q.dispatcher = newGrouped(q)
 		}
+	case q.settings.FairKey.Valid():
+		if f, ok := q.dispatcher.(*fair); !ok || f.source != q.settings.FairKey {
+			q.dispatcher = newFair(q)
+		}
 	case q.filters > 0:
 		q.dispatcher = filtered{plain{q}}
 	default:
 		q.dispatcher = plain{q}
+	}
+	if _, indexes := q.dispatcher.(*fair); !indexes {
+		q.msgs.ChargeIndex(0)
 	}
 	q.msgs.Observe(q.dispatcher, q.Traits().outOfOrder)
 }

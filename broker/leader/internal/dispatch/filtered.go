@@ -53,7 +53,7 @@ func (f filtered) deliver() {
 	q.views.passes++
 	sources, parts := r.sources, min(len(q.views.all), r.takers)
 	start, queueFinished := r.turn(), false
-	for c := r.pick(); c != nil && sources > 0 && q.env.Loop.Err() == nil && q.limit.allowsDelivery(); {
+	for c := r.pick(); c != nil && sources > 0 && q.env.Loop.Err() == nil && q.allowsDelivery(); {
 		finished := &queueFinished
 		if v := c.view; v != nil {
 			if v.served != q.views.passes {

@@ -19,9 +19,7 @@ const (
 
 func (g *grouped) serve() {
 	q := g.q
-	if len(q.views.all) > 0 {
-		g.cancelFiltered()
-	}
+	q.cancelFiltered()
 	if !q.beginDelivery(false) { // pass false: with message groups, an uncommitted requeue blocks only its own key, not the whole queue
 		return
 	}
@@ -35,7 +33,7 @@ func (g *grouped) serve() {
 	}
 	g.share = g.busy / max(q.census.receiving, 1)
 	var d Delivery
-	for g.hasTakers() && q.limit.allowsDelivery() {
+	for g.hasTakers() && q.allowsDelivery() {
 		o := g.next(nil, &d)
 		if o == nil || !q.enlist(o.consumer, &d) {
 			break
@@ -49,16 +47,6 @@ func (g *grouped) serve() {
 func (g *grouped) hasTakers() bool {
 	_, idlest := g.takers.first()
 	return idlest != nil
-}
-
-// cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A consumer whose edge is disconnected
-// cannot be canceled until it resumes.
-func (g *grouped) cancelFiltered() {
-	for c := range g.q.consumers.all() {
-		if c.view != nil && c.Active && c.Attached() {
-			c.Sink.CancelFiltered()
-		}
-	}
 }
 
 func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {

@@ -9,6 +9,7 @@ const chunkBytes = 128 << 10
 // the ready messages yet, Serve leaves tracker.Queue.Stalled set, which protects them from length limits and short TTLs.
 func (q *Queue) Serve() {
 	q.msgs.Stalled, q.awaitsEdge, q.foundEmpty = false, false, false
+	q.dispatcher.prepare()
 	if q.settings.Paused {
 		q.servePaused()
 		return
@@ -94,6 +95,9 @@ func (q *Queue) expectedAfter(c *Consumer, size int) int {
 	if q.limit != nil {
 		n = min(n, int(q.limit.tokens))
 	}
+	if most := int(q.settings.MaxUnacked); most > 0 && !c.NoAck {
+		n = min(n, max(most-q.msgs.DeliveredCount(), 0))
+	}
 	if c.Counted {
 		n = min(n, c.Messages)
 	}
@@ -120,6 +124,10 @@ func (q *Queue) serveGets() bool {
 		g := q.gets[0]
 		if !g.c.Attached() {
 			continue // the edge is detached, and repeats the get when it reattaches
+		}
+		if q.AtUnackedLimit() {
+			g.c.Sink.SendEmpty()
+			continue
 		}
 		if g.c.memory == MemoryShort {
 			short = append(short, g)
@@ -160,6 +168,8 @@ func (q *Queue) Exhausted(c *Consumer) bool {
 		return true
 	case c.Browse:
 		return q.unread(c) == 0
+	case q.AtUnackedLimit():
+		return true
 	}
 	if c.memory != MemoryReady || q.awaitsEdge {
 		return q.settings.Paused

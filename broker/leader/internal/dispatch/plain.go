@@ -14,7 +14,7 @@ func (p plain) serve() {
 		return
 	}
 	q := p.q
-	for c := q.consumers.pick(); c != nil && q.limit.allowsDelivery(); c = q.consumers.pick() {
+	for c := q.consumers.pick(); c != nil && q.allowsDelivery(); c = q.consumers.pick() {
 		d, result := p.get(c)
 		if result != found {
 			q.foundEmpty = result == empty && !q.msgs.Stalled
@@ -61,11 +61,14 @@ func (p plain) backlog(*Consumer) uint64    { return p.q.msgs.Backlog() }
 func (p plain) caughtUp(c *Consumer) bool   { return c.Bytes > 0 && !p.q.msgs.Stalled }
 
 func (plain) traits() Traits                            { return Traits{} }
+func (plain) prepare()                                  {}
+func (plain) largestBacklogs(int) []KeyBacklog          { return nil }
 func (plain) wake(*Consumer)                            {}
 func (plain) remove(_, _ *Consumer)                     {}
 func (plain) awaitsCommit() bool                        { return false }
 func (plain) stats(*queue.Queue, uint64) Stats          { return Stats{} }
 func (plain) Claiming(*tracker.Holder, queue.Item) bool { return true }
+func (plain) Settled(uint64)                            {}
 func (plain) Returning(uint64)                          {}
 func (plain) Released(uint64)                           {}
 func (plain) Ready(uint64, uint8)                       {}

@@ -97,6 +97,9 @@ func (q *Queue) AwaitsCommit() bool { return q.dispatcher.awaitsCommit() }
 // Stats returns the dispatcher's statistics, given the number of ready messages. The caller holds the state's lock.
 func (q *Queue) Stats(sq *queue.Queue, ready uint64) Stats { return q.dispatcher.stats(sq, ready) }
 
+// LargestBacklogs lists up to n keys of a fair queue, those with the most ready messages first.
+func (q *Queue) LargestBacklogs(n int) []KeyBacklog { return q.dispatcher.largestBacklogs(n) }
+
 // Open prepares c for Subscribe or Add. old is the consumer that c resumes, or nil. It fails if c has an invalid filter.
 func (q *Queue) Open(c, old *Consumer) error {
 	if c.Browse {

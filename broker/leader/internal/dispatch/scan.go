@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Message groups and consumer filters skip ready messages, so they deliver out of order. Both features use their own cursors, and leave a
+// Message groups, fair keys and consumer filters skip ready messages, so they deliver out of order. They use their own cursors, and leave a
 // delivered message in the tracker's index of ready messages. Unfiltered consumers, length limits and statistics still read that index, so
 // they skip the entries of messages that were already delivered.
 

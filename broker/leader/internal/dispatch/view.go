@@ -64,6 +64,19 @@ func (vs *views) leave(v *view) {
 	}
 }
 
+// cancelFiltered cancels the filtered consumers that subscribed before the queue got a dispatcher that refuses filters. A consumer whose
+// edge is disconnected cannot be canceled until it resumes.
+func (q *Queue) cancelFiltered() {
+	if len(q.views.all) == 0 {
+		return
+	}
+	for c := range q.consumers.all() {
+		if c.view != nil && c.Active && c.Attached() {
+			c.Sink.CancelFiltered()
+		}
+	}
+}
+
 // openView finds or creates the view for a filtered consumer. old is the consumer that c resumes, or nil.
 func (q *Queue) openView(c, old *Consumer) (err error) {
 	if c.Filter == "" || !c.Active {

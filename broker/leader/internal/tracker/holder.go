@@ -30,7 +30,7 @@ const (
 	// recordBytes is charged for each unacknowledged message. The record takes 32 bytes. The rest covers Holder.held, and a later requeue
 	// in advance, because a requeue must never wait for memory.
 	recordBytes = 96
-	// groupKeyBytes is added to recordBytes in a queue with message groups, where each message may have its own key.
+	// groupKeyBytes is added to recordBytes in a queue with message groups or a fair key, where each message may have its own key.
 	groupKeyBytes = 224
 )
 
@@ -66,8 +66,9 @@ func (h *Holder) wake() {
 	h.queue.host.Schedule()
 }
 
-// ReleaseMemory returns the memory of all records to the budget. It is called when the engine stops serving the queue.
+// ReleaseMemory returns the memory of all records and indexes to the budget. It is called when the engine stops serving the queue.
 func (q *Queue) ReleaseMemory() {
+	q.ChargeIndex(0)
 	for _, m := range q.unacked.All() {
 		m.holder.allowance.Update(0, allowanceOwner{m.holder})
 	}
@@ -79,7 +80,7 @@ type allowanceOwner struct{ h *Holder }
 func (o allowanceOwner) OpenRecordAccount() (*budget.Account, int64) {
 	q := o.h.queue
 	account := q.env.Memory.Account(budget.Unacked, q.settings.VHost)
-	if q.settings.GroupKey.Valid() {
+	if q.settings.GroupKey.Valid() || q.settings.FairKey != "" {
 		return account, recordBytes + groupKeyBytes
 	}
 	return account, recordBytes

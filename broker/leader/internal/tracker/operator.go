@@ -29,6 +29,7 @@ func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
 	case !ok:
 	case arrived:
 		q.gone.Set(it.Seq, false)
+		q.observer.Discarding(control.Moved, it)
 		q.end(control.Moved, it.Seq, h.bytes)
 	default:
 		q.makeOneReady(it.Seq, it.Priority)

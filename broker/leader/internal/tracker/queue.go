@@ -51,6 +51,8 @@ type Host interface {
 type Observer interface {
 	// Claiming is called when a reconnecting edge reports that it still holds a message. If it returns false, the message stays ready.
 	Claiming(by *Holder, it queue.Item) bool
+	// Settled is called when a message stops being unacknowledged, whatever its outcome. Only an out-of-order dispatcher gets the call.
+	Settled(seq uint64)
 	// Returning is called when a holder requeues a message, before the requeue is committed.
 	Returning(seq uint64)
 	// Released is called after Returning if no client has seen the message. Such a requeue needs no commit.
@@ -76,7 +78,7 @@ type Queue struct {
 	env        *Env
 	host       Host
 	observer   Observer
-	outOfOrder bool // the dispatcher may skip ready messages, as with message groups or filters
+	outOfOrder bool // the dispatcher may skip ready messages, as with message groups, a fair key or filters
 	id         queue.ID
 	settings   *queue.Settings
 	next       uint64 // the queue's next sequence number as of the last Sync
@@ -88,10 +90,11 @@ type Queue struct {
 	readyIndex
 	deliveries
 	settlements
-	retries retries
-	expiry  expiryState
-	head    head
-	trimmed *trimmed // nil unless a call of Env.Trimmed is due
+	retries     retries
+	expiry      expiryState
+	indexMemory indexMemory
+	head        head
+	trimmed     *trimmed // nil unless a call of Env.Trimmed is due
 }
 
 // New starts tracking sq. Earlier leaders may have delivered messages up to seenBefore. The caller must keep settings

@@ -46,6 +46,12 @@ func (q *Queue) Settle(by *Holder, seq uint64, f control.Fate) {
 	if !ok {
 		return
 	}
+	if q.outOfOrder {
+		q.observer.Settled(seq)
+	}
+	if q.settings.MaxUnacked > 0 {
+		q.host.Schedule()
+	}
 	if f.Requeues() || f == control.Unseen {
 		q.observer.Returning(seq)
 	}

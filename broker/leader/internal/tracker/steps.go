@@ -52,6 +52,9 @@ func (q *Queue) mustYield() bool {
 	return true
 }
 
+// MayContinue reports whether this pass has steps left. If not, messages whose retry delay has ended may not be ready yet.
+func (q *Queue) MayContinue() bool { return !q.mustYield() }
+
 // step takes one step from the allowance. If none is left, it requests another pass and returns false.
 func (q *Queue) step() bool {
 	if q.mustYield() {

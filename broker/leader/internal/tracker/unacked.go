@@ -107,6 +107,20 @@ func (q *Queue) removeUnacked(by *Holder, seq uint64) (h unackedMessage, ok bool
 // IsUnacked reports whether seq has a holder.
 func (q *Queue) IsUnacked(seq uint64) bool { return q.unacked.Has(seq) }
 
+// IsDelivered is like IsUnacked, but is false for a message that an operator is moving.
+func (q *Queue) IsDelivered(seq uint64) bool {
+	h := q.HolderOf(seq)
+	return h != nil && h != q.aside
+}
+
+// DeliveredCount counts the messages for which IsDelivered is true.
+func (q *Queue) DeliveredCount() int {
+	if q.aside == nil {
+		return q.unacked.Len()
+	}
+	return q.unacked.Len() - q.aside.Unacked()
+}
+
 // HolderOf returns the holder of seq, or nil.
 func (q *Queue) HolderOf(seq uint64) *Holder { return q.unacked.Get(seq).holder }
 

@@ -1,0 +1,40 @@
+package arguments
+
+import (
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
+)
+
+// CheckJobs refuses a new queue whose arguments for job queues cannot work, because of the cluster level or another argument. A policy can
+// supply what an argument needs, but never causes a refusal, because the client cannot correct it.
+func CheckJobs(t *topology.Topology, declared *topology.Queue) error {
+	for _, s := range setting.Jobs {
+		if declared.Arguments[s.Name()] == nil {
+			continue
+		}
+		if err := t.RequireLevel(s.Level, "argument '"+s.Name()+"'"); err != nil {
+			return err
+		}
+		q := *declared
+		t.Complete(&q) // the virtual host's default may make it a stream
+		alone := setting.Of(q.Arguments, nil, nil)
+		reason := alone.Resolve(s).Ignored
+		if s == setting.DeduplicationScope && reason != "" {
+			all := setting.Of(q.Arguments, definition(matchingPolicy(t, &q, false)), definition(matchingPolicy(t, &q, true)))
+			reason = all.Resolve(s).Ignored
+		}
+		if reason != "" {
+			return invalid(&q, s.Name(), "it would have no effect: "+reason)
+		}
+	}
+	return nil
+}
+
+// matchingPolicy returns the policy that would be effective for a new queue, or nil.
+func matchingPolicy(t *topology.Topology, q *topology.Queue, operator bool) *policy.Policy {
+	if list := t.MatchingPolicies(q.VHost, operator, policy.KindOf(q.Arguments), q.Name); len(list) > 0 {
+		return list[0]
+	}
+	return nil
+}

@@ -1,0 +1,207 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+)
+
+// fairKey is one value of a fair queue's key. It exists only while it has a waiting or unacknowledged message.
+type fairKey struct {
+	id      uint64   // a hash of the value; values that collide share their turns
+	name    []byte   // the start of the value
+	waiting seqs.Set // see fairOrder
+	unacked int
+
+	listed     bool // the key is in fairKeys.lines[unacked]
+	prev, next *fairKey
+}
+
+const (
+	// maxKeyName limits the bytes of a key's value that are kept for statistics.
+	maxKeyName = 128
+	// fairKeyBytes estimates the memory of a key without its name and its waiting messages.
+	fairKeyBytes = 160
+)
+
+// line holds the keys that have waiting messages and the same number of unacknowledged ones, in the order in which they got there.
+type line struct{ first, last *fairKey }
+
+// fairKeys decides which key is served next. No operation's cost depends on the number of keys. It does not access the log.
+type fairKeys struct {
+	byID    map[uint64]*fairKey
+	holders map[uint64]*fairKey // the key of each unacknowledged message, by sequence number
+	lines   []line              // by the number of unacknowledged messages
+	used    seqs.Set            // the indexes of the lines that have keys
+	spare   []*fairKey
+
+	waiting, listed    int // the waiting messages, and the keys that have any
+	bytes              int // the estimated memory of the keys
+	keysPeak, heldPeak int
+}
+
+func newFairKeys() fairKeys {
+	return fairKeys{byID: make(map[uint64]*fairKey), holders: make(map[uint64]*fairKey)}
+}
+
+// key returns a key, creating it if needed. The caller must then call add or hold with it.
+func (t *fairKeys) key(id uint64, name []byte) *fairKey {
+	k := t.byID[id]
+	if k != nil {
+		return k
+	}
+	if n := len(t.spare); n > 0 {
+		k, t.spare = t.spare[n-1], t.spare[:n-1]
+	} else {
+		k = new(fairKey)
+	}
+	k.id, k.name, t.byID[id] = id, append(k.name[:0], name[:min(len(name), maxKeyName)]...), k
+	t.keysPeak = max(t.keysPeak, len(t.byID))
+	t.bytes += fairKeyBytes + len(k.name)
+	return k
+}
+
+// next returns the key whose turn it is, or nil if no message waits.
+func (t *fairKeys) next() *fairKey {
+	if t.used.Empty() {
+		return nil
+	}
+	return t.lines[t.used.First()].first
+}
+
+// add makes a message wait under k.
+func (t *fairKeys) add(k *fairKey, order uint64) {
+	t.bytes -= k.waiting.Bytes()
+	if k.waiting.Add(order) {
+		t.waiting++
+	}
+	t.bytes += k.waiting.Bytes()
+	t.review(k)
+}
+
+// remove undoes add. The message need not be waiting.
+func (t *fairKeys) remove(k *fairKey, order uint64) {
+	t.bytes -= k.waiting.Bytes()
+	if k.waiting.Remove(order) {
+		t.waiting--
+	}
+	t.bytes += k.waiting.Bytes()
+	t.review(k)
+}
+
+// hold counts a message of k as unacknowledged. The caller must then call remove for it.
+func (t *fairKeys) hold(k *fairKey, seq uint64) {
+	t.unlist(k)
+	k.unacked++
+	t.holders[seq] = k
+	t.heldPeak = max(t.heldPeak, len(t.holders))
+}
+
+// release undoes hold, if the message is held.
+func (t *fairKeys) release(seq uint64) {
+	k := t.holders[seq]
+	if k == nil {
+		return
+	}
+	delete(t.holders, seq)
+	t.holders = seqs.Shrink(t.holders, &t.heldPeak)
+	t.unlist(k)
+	k.unacked--
+	t.review(k)
+	if len(t.holders) == 0 && len(t.lines) > spareKeys { // every key is in the first line now
+		t.lines = slices.Clone(t.lines[:1])
+	}
+}
+
+// clear forgets all waiting messages.
+func (t *fairKeys) clear() {
+	for _, k := range t.byID {
+		t.bytes -= k.waiting.Bytes()
+		k.waiting = seqs.Set{}
+		t.review(k)
+	}
+	t.waiting = 0
+}
+
+// review puts a key with waiting messages at the end of its line, unless it is in line already. It forgets an unused key.
+func (t *fairKeys) review(k *fairKey) {
+	if !k.waiting.Empty() {
+		t.list(k)
+		return
+	}
+	if t.unlist(k); k.unacked > 0 {
+		return
+	}
+	delete(t.byID, k.id)
+	t.byID = seqs.Shrink(t.byID, &t.keysPeak)
+	t.bytes -= fairKeyBytes + len(k.name)
+	if len(t.spare) < spareKeys {
+		t.spare = append(t.spare, k)
+	}
+}
+
+func (t *fairKeys) list(k *fairKey) {
+	if k.listed {
+		return
+	}
+	for len(t.lines) <= k.unacked {
+		t.lines = append(t.lines, line{})
+	}
+	l := &t.lines[k.unacked]
+	if l.last == nil {
+		l.first = k
+		t.used.Add(uint64(k.unacked))
+	} else {
+		l.last.next = k
+	}
+	k.listed, k.prev, l.last = true, l.last, k
+	t.listed++
+}
+
+func (t *fairKeys) unlist(k *fairKey) {
+	if !k.listed {
+		return
+	}
+	l := &t.lines[k.unacked]
+	if k.prev == nil {
+		l.first = k.next
+	} else {
+		k.prev.next = k.next
+	}
+	if k.next == nil {
+		l.last = k.prev
+	} else {
+		k.next.prev = k.prev
+	}
+	if l.first == nil {
+		t.used.Remove(uint64(k.unacked))
+	}
+	k.listed, k.prev, k.next = false, nil, nil
+	t.listed--
+}
+
+// KeyBacklog counts the messages of one key of a fair queue. Key is "" for the messages without a key, and is cut off after 128 bytes.
+type KeyBacklog struct {
+	Key            string
+	Ready, Unacked uint64
+}
+
+// largest returns up to n keys with the most waiting messages, the largest first.
+func (t *fairKeys) largest(n int) (list []KeyBacklog) {
+	larger := func(a, b *fairKey) int {
+		return cmp.Or(cmp.Compare(b.waiting.Len(), a.waiting.Len()), cmp.Compare(b.unacked, a.unacked), slices.Compare(a.name, b.name))
+	}
+	top := make([]*fairKey, 0, n+1)
+	for _, k := range t.byID {
+		if len(top) < n || larger(k, top[n-1]) < 0 {
+			at, _ := slices.BinarySearchFunc(top, k, larger)
+			top = slices.Insert(top, at, k)
+			top = top[:min(len(top), n)]
+		}
+	}
+	for _, k := range top {
+		list = append(list, KeyBacklog{Key: string(k.name), Ready: uint64(k.waiting.Len()), Unacked: uint64(k.unacked)})
+	}
+	return list
+}
