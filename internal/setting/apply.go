@@ -82,7 +82,11 @@ func (in *Inputs) Deduplication() queue.Deduplication {
 	if in.value(Deduplicate) != true {
 		return queue.Deduplication{}
 	}
-	return in.Window()
+	d := in.Window()
+	if in.uniqueJobs() { // only the header has an effect
+		d.TTL, d.Size = queue.DefaultDeduplicationTTL, queue.DefaultDeduplicationSize
+	}
+	return d
 }
 
 // Window returns the deduplication window that a queue or an exchange has if deduplication is on.

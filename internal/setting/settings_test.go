@@ -42,10 +42,17 @@ func applied(in Inputs) (s queue.Settings) {
 }
 
 func TestASettingReachesTheQueueUnlessItIsIgnored(t *testing.T) {
+	checkSettingsReachTheQueue(t)
+	checkSettingsReachTheQueue(t, DeduplicationScope, GroupKey) // they turn other settings off
+}
+
+func checkSettingsReachTheQueue(t *testing.T, omitted ...*Setting) {
 	readElsewhere := []*Setting{QueueType, TimeoutAction, Locator, InitialGroupSize, InitialClusterSize, TargetGroupSize}
 	args, definition := make(map[string]any), make(map[string]any)
 	for _, s := range All() {
-		args[s.Name()], definition[s.Key] = sample(s.Values), sample(s.Values)
+		if !slices.Contains(omitted, s) {
+			args[s.Name()], definition[s.Key] = sample(s.Values), sample(s.Values)
+		}
 	}
 	args[RetryMin.Name()] = 1
 	for _, args[QueueType.Name()] = range QueueType.Values.Words {

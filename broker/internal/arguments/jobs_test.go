@@ -1,0 +1,57 @@
+package arguments
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+func TestArgumentsForJobQueuesThatCannotWorkAreRefused(t *testing.T) {
+	top := topology.New()
+	for _, c := range []topology.Command{
+		topology.DeclareVHost{VHost: topology.VHost{Name: "/"}},
+		topology.SetPolicy{VHost: "/", Policy: policy.Policy{
+			Name: "p", Pattern: "^matched$", Definition: map[string]any{"message-deduplication": true, "group-key": "routing-key"},
+		}},
+	} {
+		if _, err := top.Apply(c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check := func(name string, args topology.Arguments, want string) {
+		t.Helper()
+		q := &topology.Queue{VHost: "/", Name: name, Durable: true, Arguments: args}
+		err := CheckQueue(q, nil)
+		if err == nil {
+			err = CheckJobs(top, q)
+		}
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s with %v: %v, want %q", name, args, err, want)
+		}
+	}
+	check("q", topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "queued", "x-max-unacked": 1, "x-fair-key": "header:t"}, "")
+	check("matched", topology.Arguments{"x-deduplication-scope": "queued", "x-fair-key": "header:t"}, "")
+	check("q", topology.Arguments{"x-deduplication-scope": "queued"}, "message-deduplication is not turned on")
+	check("q", topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "ready"}, "is not one of window and queued")
+	check("q", topology.Arguments{"x-max-unacked": 0}, "is not a whole number of messages from 1")
+	check("q", topology.Arguments{"x-max-unacked": 1, "x-queue-type": "stream"}, "is not supported for streams")
+	check("q", topology.Arguments{"x-fair-key": "tenant"}, "is not header:NAME")
+	check("q", topology.Arguments{"x-fair-key": "header:t", "x-group-key": "header:g"}, "the queue has a group-key")
+	top.SetLevel(level.Fifth)
+	check("q", topology.Arguments{"x-max-unacked": 1}, "needs cluster level 6")
+}
+
+func TestPolicyKeysForJobQueuesThatDefeatEachOtherAreRefused(t *testing.T) {
+	for want, definition := range map[string]map[string]any{
+		"fair-key cannot be combined":   {"fair-key": "routing-key", "x-group-key": "routing-key"},
+		"cache-size cannot be combined": {"deduplication-scope": "queued", "cache-ttl": 1000},
+		"not a valid max-unacked":       {"max-unacked": 0},
+	} {
+		if err := policy.Check(&policy.Policy{Name: "p", Definition: definition}, false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: %v, want %q", definition, err, want)
+		}
+	}
+}
