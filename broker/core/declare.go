@@ -217,18 +217,23 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue, revise boo
 		t.Complete(q)
 		wanted, err = existing, check(existing, q)
 		if relaxed := err == nil && c.cfg.RelaxedRedeclare && existing.Type() != q.Type(); revise && !relaxed {
-			wanted, err = topology.Revise(existing, q)
+			if wanted, err = topology.Revise(existing, q); err == nil && wanted != existing {
+				err = arguments.CheckJobs(t, wanted)
+			}
 		}
 		return err
 	})
 	return existing, wanted, err
 }
 
-// prepareQueueArguments converts and validates q's arguments. It does nothing below cluster level 4, because an older node would not
+// prepareQueueArguments converts and validates q's arguments. It converts nothing below cluster level 4, because an older node would not
 // recognize the converted arguments when the client declares the queue again through that node.
 func prepareQueueArguments(t *topology.Topology, q, existing *topology.Queue) error {
 	if t.Level() < level.Fourth {
-		return nil
+		if existing != nil {
+			return nil
+		}
+		return arguments.CheckJobs(t, q)
 	}
 	var stored topology.Arguments
 	if existing != nil {

@@ -140,7 +140,7 @@ func Classify(err error) *Error {
 	case errors.Is(err, leader.ErrExclusive):
 		kind, text = AccessRefused, resource(err)+" in exclusive use"
 	case errors.Is(err, leader.ErrFilterWithGroups):
-		kind, text = PreconditionFailed, leader.ErrFilterWithGroups.Error()+" or a fair key: remove the filter, or x-group-key or x-fair-key from "+resource(err)
+		kind, text = PreconditionFailed, leader.ErrFilterWithGroups.Error()+": remove the filter, or x-group-key or x-fair-key from "+resource(err)
 	case errors.Is(err, leader.ErrFrozen):
 		kind, text = PreconditionFailed, resource(err)+": "+leader.ErrFrozen.Error()
 	case errors.Is(err, leader.ErrInUse):

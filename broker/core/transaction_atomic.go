@@ -97,8 +97,8 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 			return nil, txAborted("timed out waiting for messages that were published before it", err)
 		}
 	}
-	if err := c.awaitSettledJobs(ctx, routed); err != nil {
-		return nil, txAborted("timed out waiting for acknowledgements that were sent before it", err)
+	if err := c.awaitSettledJobs(ctx, messages); err != nil {
+		return nil, err
 	}
 	var result error
 	done := make(chan struct{})

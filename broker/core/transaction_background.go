@@ -63,6 +63,9 @@ func (tx *Transaction) StartSharedCommit(ctx context.Context, others []*Session,
 		c.flow.commit.Mark(new(time.Now()))
 		defer c.flow.commit.End()
 		if b.err = c.awaitOutcomes(waiting, earlier); b.err == nil {
+			b.err = c.awaitSettledJobs(waiting, messages)
+		}
+		if b.err == nil {
 			b.err = c.commitError(optional.commit(ctx, c, routed, settlements))
 		}
 	}()

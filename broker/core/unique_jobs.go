@@ -2,13 +2,13 @@ package core
 
 import (
 	"context"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/internal/consume"
 )
 
@@ -18,7 +18,8 @@ import (
 
 // jobSettlements tracks a connection's settlements of unique jobs that may be uncommitted. Any goroutine may use it.
 type jobSettlements struct {
-	used atomic.Bool // the connection has received a unique job
+	used     atomic.Bool // the connection has received a unique job
+	timedOut time.Time   // when a publish last timed out; see backlogTime. Only the client's goroutine uses it
 
 	mu      sync.Mutex
 	pending map[queue.ID]map[consume.Subscription]uint64 // the value of clock at each subscription's latest settlement
@@ -43,9 +44,7 @@ func (t *jobSettlements) note(q queue.ID, sub consume.Subscription) {
 	t.pending[q][sub] = t.clock
 	var all []pendingJobs
 	if t.clock >= t.pruneAt {
-		for id := range t.pending {
-			all = t.appendPending(all, id)
-		}
+		all = t.all()
 		t.pruneAt = t.clock + uint64(max(pruneJobsAfter, len(all)))
 	}
 	t.mu.Unlock()
@@ -70,8 +69,16 @@ type pendingJobs struct {
 
 // appendPending appends the records of one queue. The caller holds mu.
 func (t *jobSettlements) appendPending(list []pendingJobs, q queue.ID) []pendingJobs {
-	for sub, at := range maps.All(t.pending[q]) {
+	for sub, at := range t.pending[q] {
 		list = append(list, pendingJobs{q, sub, at})
+	}
+	return list
+}
+
+// all lists the records of all queues. The caller holds mu.
+func (t *jobSettlements) all() (list []pendingJobs) {
+	for q := range t.pending {
+		list = t.appendPending(list, q)
 	}
 	return list
 }
@@ -87,11 +94,15 @@ func (t *jobSettlements) forget(p pendingJobs) {
 	}
 }
 
-func (t *jobSettlements) pendingIn(queues []queue.ID) (list []pendingJobs) {
+// pendingFor lists the records that a routed message must wait for. The targets of a delayed message are not known yet, so that is all.
+func (t *jobSettlements) pendingFor(to *routing.Result) (list []pendingJobs) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i := 0; i < len(queues) && len(t.pending) > 0; i++ {
-		list = t.appendPending(list, queues[i])
+	if len(to.Delayed) > 0 {
+		return t.all()
+	}
+	for i := 0; i < len(to.Queues) && len(t.pending) > 0; i++ {
+		list = t.appendPending(list, to.Queues[i])
 	}
 	return list
 }
@@ -169,14 +180,16 @@ func (s *Session) checkSettledJobs(ctx context.Context, p *Publication) error {
 		return w.waits[settledJobsCheck].err
 	}
 	c.flushSettlements()
-	pending := c.jobs.pendingIn(p.Route.Queues)
+	pending := c.jobs.pendingFor(&p.Route)
 	if len(pending) == 0 {
 		return nil
 	}
 	began, bounded := time.Now(), p.Reliable && c.cfg.PublishTimeout >= 0
 	deadline := began.Add(c.cfg.PublishTimeout)
-	if w == nil { // publishes that have waited in the socket behind one that timed out do not each get a full timeout
-		deadline = c.requestTime().Add(c.cfg.PublishTimeout)
+	if w == nil {
+		if c.requestTime().Sub(c.jobs.timedOut) < backlogTime {
+			deadline = began
+		}
 		c.ackClock.Pause()
 		defer c.ackClock.Resume()
 	}
@@ -189,14 +202,18 @@ func (s *Session) checkSettledJobs(ctx context.Context, p *Publication) error {
 			defer cancel()
 		}
 		if err := c.jobs.await(ctx, pending); err != nil {
+			if w == nil && deadline.After(began) {
+				c.jobs.timedOut = time.Now()
+			}
 			return unsettledJobsError{unavailable(err)}
 		}
 		return nil
 	})
 }
 
-// awaitSettledJobs is checkSettledJobs for a transaction, whose messages may have been routed before the settlements.
-func (c *Client) awaitSettledJobs(ctx context.Context, messages []queue.Routed) error {
+// awaitSettledJobs is checkSettledJobs for a transaction, whose messages may have been routed before the settlements. Any goroutine may
+// call it. An error aborts the commit.
+func (c *Client) awaitSettledJobs(ctx context.Context, messages []Publication) error {
 	if !c.jobs.used.Load() {
 		return nil
 	}
@@ -206,8 +223,8 @@ func (c *Client) awaitSettledJobs(ctx context.Context, messages []queue.Routed) 
 		defer cancel()
 	}
 	for i := range messages {
-		if err := c.jobs.await(ctx, c.jobs.pendingIn(messages[i].Queues)); err != nil {
-			return err
+		if err := c.jobs.await(ctx, c.jobs.pendingFor(&messages[i].Route)); err != nil {
+			return txAborted("timed out waiting for acknowledgements that were sent before it", err)
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func (q *queueRuntime) addJobStats(f *Figures, d dispatch.Stats) {
 	j := f.Jobs
 	j.FairKeys, j.Unscanned, j.ShortOfMemory = d.FairKeys, d.Unscanned, d.ShortOfMemory
 	j.AtLimit = f.Starved && !q.settings.Paused && q.dispatch.AtUnackedLimit() && q.dispatch.Next() != nil
-	if j.MaxUnacked > 0 { // other queues count an acknowledged message until the commit, but here its place may be taken already
+	if j.MaxUnacked > 0 { // other queues count an acknowledged message until the commit, but here its slot may be taken already
 		f.Unacked = min(f.Unacked, uint64(max(int(j.MaxUnacked), q.msgs.DeliveredCount())))
 	}
 }

@@ -32,7 +32,7 @@ var (
 
 // ErrFilterWithGroups is returned for a consumer filter on a queue with message groups or a fair key. The combination is refused because a message that
 // matched no filter would never be delivered, and would block all later messages with the same key.
-var ErrFilterWithGroups = errors.New("x-filter cannot be used on a queue with message groups")
+var ErrFilterWithGroups = errors.New("x-filter cannot be used on a queue with message groups or a fair key")
 
 // EdgeID identifies a node that accepts client connections. The ID changes when the node restarts.
 type EdgeID struct {
@@ -87,11 +87,11 @@ type Delivery struct {
 	Redelivered bool
 	// UniqueJob means that the message holds its deduplication ID until its settlement is committed.
 	UniqueJob bool
-	// Limited means that the queue limits its unacknowledged messages, so other deliveries may be waiting for the settlement.
-	Limited  bool
-	Returned uint32 // how often the message has been requeued
-	Failed   uint32 // how many of those requeues count toward the delivery limit
-	Message  queue.Message
+	// UnackedLimited means that the queue limits its unacknowledged messages, so other deliveries may be waiting for the settlement.
+	UnackedLimited bool
+	Returned       uint32 // how often the message has been requeued
+	Failed         uint32 // how many of those requeues count toward the delivery limit
+	Message        queue.Message
 	// Lease is set by the edge on deliveries that need an acknowledgement. Once the lease has expired, the delivery must carry the
 	// redelivered flag.
 	Lease *Lease

@@ -56,7 +56,7 @@ func (s Start) position(sq *queue.Queue) uint64 {
 func (s *sub) deliveryOf(d *dispatch.Delivery) Delivery {
 	settings := &s.q.settings
 	return Delivery{
-		Seq: d.Seq, Redelivered: d.Redelivered, UniqueJob: settings.UniqueJobs, Limited: settings.MaxUnacked > 0,
+		Seq: d.Seq, Redelivered: d.Redelivered, UniqueJob: settings.UniqueJobs, UnackedLimited: settings.MaxUnacked > 0,
 		Returned: d.Returned, Failed: d.Failed, Message: d.Message,
 	}
 }

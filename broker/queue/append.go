@@ -23,7 +23,7 @@ type moment struct {
 
 	copying      bool // the entry has pieces for the copy of a moving queue
 	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
-	idsTaken     bool // Queue.admit has taken the IDs of the unique jobs that are being appended
+	idsTaken     bool // Queue.publishEach has taken the IDs of the unique jobs that are being appended
 	refusesMoved bool // see State.refusesMoved
 }
 
@@ -178,7 +178,7 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 		return false
 	}
 	w := q.waiting(m).allowForHops(q.settings, l.passed.get(i))
-	return m.admitted || (q.hasRoomForIDs(m, 1) && q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i))))
+	return m.admitted || (q.hasRoomForIDs(m.totals.DeduplicationIDs, 1) && q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i))))
 }
 
 // publishEach decides for each message, in order, whether to store it, refuse it or drop it as a duplicate. It continues after a refusal,

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue/internal/flow"
+	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -52,11 +53,12 @@ func (s *State) CopyPosition(id ID) (Position, bool) {
 
 // handover is the last step of a move's copy. It sets the state that belongs to the cluster and not to the messages.
 //
-//	three last numbers uv, mark uv, held messages uv, held bytes uv, bytes of dead letters uv, counts as in a snapshot,
+//	three last numbers uv, mark uv, held messages uv, held bytes uv, bytes of dead letters uv, first job uv, counts as in a snapshot,
 //	excess: three uv, promoted u8, [three uv], for each list: lost ranges as in a snapshot, claims as in a snapshot
 type handover struct {
 	last                                     lastNumbers
 	mark, heldMessages, heldBytes, deadBytes uint64
+	firstJob                                 uint64 // see Queue.firstJob
 	counts                                   *counts
 	excess                                   excess
 	promoted                                 *promotedPosition
@@ -67,7 +69,7 @@ type handover struct {
 func (s *State) handoverOf(id ID, q *Queue) *handover {
 	h := &handover{
 		last: q.lastNumbers(), mark: q.mark, heldMessages: q.heldMessages, heldBytes: q.heldBytes, deadBytes: q.deadBytes,
-		excess: s.excess[id], promoted: q.promoted, lost: s.losses[id].ranges,
+		excess: s.excess[id], promoted: q.promoted, lost: s.losses[id].ranges, firstJob: q.firstJob(),
 	}
 	if q.counts != nil {
 		h.counts = new(*q.counts)
@@ -82,7 +84,7 @@ func (s *State) handoverOf(id ID, q *Queue) *handover {
 
 func (h *handover) append(dst []byte) []byte {
 	dst = varint.AppendUvarints(append(dst, stepHandover), h.last[:]...)
-	dst = h.counts.append(varint.AppendUvarints(dst, h.mark, h.heldMessages, h.heldBytes, h.deadBytes), 0)
+	dst = h.counts.append(varint.AppendUvarints(dst, h.mark, h.heldMessages, h.heldBytes, h.deadBytes, h.firstJob), 0)
 	dst = varint.AppendBool(varint.AppendUvarints(dst, h.excess.next, h.excess.messages, h.excess.bytes), h.promoted != nil)
 	if p := h.promoted; p != nil {
 		dst = varint.AppendUvarints(dst, p.next, p.scheduled, p.deadLetter)
@@ -96,6 +98,7 @@ func (h *handover) append(dst []byte) []byte {
 func (r *reader) handover() *handover {
 	h := &handover{last: lastNumbers{r.Uvarint(), r.Uvarint(), r.Uvarint()}}
 	h.mark, h.heldMessages, h.heldBytes, h.deadBytes = r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
+	h.firstJob = r.Uvarint()
 	h.counts = r.counts(r.Uvarint())
 	h.excess = excess{next: r.Uvarint(), messages: r.Uvarint(), bytes: r.Uvarint()}
 	if r.Bool() {
@@ -129,6 +132,8 @@ func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	if q.dead.messages > 0 {
 		q.deadBytes = h.deadBytes
 	}
+	// The copy has read the IDs of messages that hold none in the source. Their consumers would not know to commit an ack before a publish.
+	q.jobs.Free(jobids.Queued, 0, max(h.firstJob, 1)-1)
 	s.promoted = s.promoted || h.promoted != nil
 	id := q.id &^ copyBit
 	s.forgetAttributes(id)

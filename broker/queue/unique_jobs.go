@@ -1,10 +1,14 @@
 package queue
 
-import "github.com/warrenmq/warren/broker/queue/internal/jobids"
+import (
+	"cmp"
+
+	"github.com/warrenmq/warren/broker/queue/internal/jobids"
+)
 
 // With Settings.UniqueJobs, a message holds its deduplication ID for as long as it is scheduled or in the queue's list. The queue reads the
 // ID whenever it appends a message, by whatever path. A restore, a standby and a move therefore rebuild the IDs from the messages, and an
-// ID never exists without its message. Messages that arrived before the setting hold no ID.
+// ID never exists without its message. Messages that arrived before the setting hold no ID until they are written again.
 
 func (s *Settings) holdsIDs() bool { return s.UniqueJobs && !s.Stream }
 
@@ -59,10 +63,25 @@ func (q *Queue) assignIDs(m moment, l *load, i, j uint32, list jobids.List, firs
 var maxJobIDs uint64 = MaxDeduplicationSize // tests lower it
 
 // hasRoomForIDs reports whether the queue may accept n more messages. It cannot forget an ID without letting a duplicate in, so at the
-// limits on IDs it is full instead.
-func (q *Queue) hasRoomForIDs(m moment, n uint64) bool {
+// limits on IDs it is full instead. others counts the IDs of the group's other queues.
+func (q *Queue) hasRoomForIDs(others, n uint64) bool {
 	ids := q.jobs.Len() + n
-	return q.jobs == nil || ids <= guaranteedIDs || (ids <= maxJobIDs && m.totals.DeduplicationIDs+ids <= MaxDeduplicationIDs)
+	return q.jobs == nil || ids <= guaranteedIDs || (ids <= maxJobIDs && others+ids <= MaxDeduplicationIDs)
+}
+
+// firstJob returns a sequence number below which no message holds an ID.
+func (q *Queue) firstJob() uint64 { return cmp.Or(q.jobs.FirstQueued(), q.next) }
+
+// JobBytes estimates the memory of the IDs of all unique jobs.
+func (s *State) JobBytes() (bytes int64) {
+	const idBytes = 75
+	if s.totals.DeduplicationIDs == 0 {
+		return 0
+	}
+	for _, q := range s.holding {
+		bytes += idBytes * int64(q.jobs.Len())
+	}
+	return bytes
 }
 
 // restoreJobs decodes the IDs of a queue whose messages are already restored.

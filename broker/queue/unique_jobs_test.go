@@ -164,3 +164,18 @@ func TestATransactionCanAcknowledgeAUniqueJobAndPublishItAgain(t *testing.T) {
 		t.Error("the job was dropped")
 	}
 }
+
+func TestAMovedQueueHoldsTheSameJobIDs(t *testing.T) {
+	source, target := twoGroups(t, Settings{})
+	m := &testMove{from: source.groups[0], to: target, id: 1, number: 1}
+	m.from.publish(1, withID("before the setting"))
+	m.from.do(Configure{1, uniqueJobs})
+	m.from.publish(1, withID("a"), scheduledJob("b", *m.from.now))
+	want := m.from.state.Queue(1).jobs
+	m.open()
+	m.finish()
+	got := target.state.Queue(1).jobs
+	if got.Len() != 2 || !slices.Equal(got.QueuedEntries(), want.QueuedEntries()) || !slices.Equal(got.ScheduledEntries(), want.ScheduledEntries()) {
+		t.Errorf("the queue holds %x and %x", got.QueuedEntries(), got.ScheduledEntries())
+	}
+}

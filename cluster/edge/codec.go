@@ -19,7 +19,7 @@ import (
 // Deliveries are sent as one byte string, so that an edge can decode them without copying the bodies:
 //
 //	delivery: uvarint seq, flags, uvarint returned, uvarint failed, [extensions], exchange, routing key, properties, body
-//	flags: 1 = redelivered, 2 = has extensions, 4 = was dead-lettered, 8 = unique job, 16 = limited
+//	flags: 1 = redelivered, 2 = has extensions, 4 = was dead-lettered, 8 = unique job, 16 = max-unacked applies
 //
 // Strings and byte slices have a uvarint length prefix. Extensions require cluster level 2, which guarantees that every node can decode
 // them. Older releases ignore flag 4, and flags 8 and 16 need level 6.
@@ -53,7 +53,7 @@ func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 	if d.UniqueJob {
 		flags |= flagUniqueJob
 	}
-	if d.Limited {
+	if d.UnackedLimited {
 		flags |= flagLimited
 	}
 	dst = append(dst, flags)
@@ -99,7 +99,7 @@ func intern(last *string, b []byte) string {
 func (r *reader) delivery() (d leader.Delivery, err error) {
 	d.Seq = r.Uvarint()
 	flags := r.Byte()
-	d.Redelivered, d.UniqueJob, d.Limited = flags&flagRedelivered != 0, flags&flagUniqueJob != 0, flags&flagLimited != 0
+	d.Redelivered, d.UniqueJob, d.UnackedLimited = flags&flagRedelivered != 0, flags&flagUniqueJob != 0, flags&flagLimited != 0
 	d.Returned, d.Failed = r.Uvarint32(), r.Uvarint32()
 	var extensions queue.Extensions
 	if flags&flagExtensions != 0 {

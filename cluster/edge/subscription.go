@@ -38,7 +38,7 @@ type subscription struct {
 	unacked   leader.RequeueCounts // requeue count of each unacknowledged message, by sequence number
 	next      uint64               // next sequence number for a stream consumer or browser; 0 if not known yet
 	active    bool                 // false while another consumer is the single active consumer
-	limited   bool                 // see leader.Delivery.Limited
+	limited   bool                 // see leader.Delivery.UnackedLimited
 	queued    bool
 	requested bool                                // whether Subscribe or Get was sent over the current link
 	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
@@ -470,7 +470,7 @@ func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (c
 			s.next = list[i].Seq + 1
 		} else if !s.consumer.NoAck {
 			s.unacked.Set(list[i].Seq, list[i].Returned)
-			list[i].Lease, s.limited = lease, list[i].Limited
+			list[i].Lease, s.limited = lease, list[i].UnackedLimited
 		}
 	}
 	if s.reads() && !s.consumer.NoAck {

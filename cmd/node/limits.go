@@ -149,16 +149,15 @@ func (b *builder) newMemory() *memory.Monitor {
 	m.Measure(budget.Caches, b.removed.Bytes)
 	m.Measure(budget.Queued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
 	m.Measure(budget.Queued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
-	m.Measure(budget.Queued, b.deduplicationMemory)
+	m.Measure(budget.Queued, b.jobMemory)
 	m.Measure(budget.Queued, func() int64 { return b.retained.Memory() })
 	return m
 }
 
-// deduplicationMemory estimates the memory of the deduplication IDs in this node's replicas.
-func (b *builder) deduplicationMemory() (bytes int64) {
-	const idBytes = 75
+// jobMemory estimates the memory of the IDs of unique jobs in this node's replicas.
+func (b *builder) jobMemory() (bytes int64) {
 	for _, g := range b.cluster.Host.Groups() {
-		g.Locked(func(s *queue.State) { bytes += idBytes * int64(s.Totals().DeduplicationIDs) })
+		g.Locked(func(s *queue.State) { bytes += s.JobBytes() })
 	}
 	return bytes
 }

@@ -203,6 +203,17 @@ func (a *Account) Contended() bool {
 // ErrFull means that a long-lived object does not fit in the budget.
 var ErrFull = errors.New("not enough memory")
 
+// Fits is like CheckFit for data that the caller can do without, so a lack of memory does not count as a refusal.
+func (a *Account) Fits(n int64) bool {
+	if a == nil {
+		return true
+	}
+	b := a.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.longLived-b.uses[Caches].Bytes+n <= a.ceiling(n)
+}
+
 // CheckFit checks whether n more bytes of long-lived data fit in the budget. If not, the error matches ErrFull. It reserves no memory.
 func (a *Account) CheckFit(n int64) error {
 	if a == nil {

@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
 )
 
 func uniqueJobs() wire.Table {
@@ -74,6 +76,49 @@ func TestAUniqueJobFromAGetCanBePublishedAgainThroughAFailover(t *testing.T) {
 			s.publishIDs("", "jobs", nil, "a", "a")
 			s.expectStored(at, "jobs", "a")
 		}
+	})
+}
+
+func TestAUniqueJobCanBePublishedAgainThroughADelayedExchange(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		s := c.Publisher("worker", c.Machines[0])
+		s.fillQueue("jobs", uniqueJobs(), "job")
+		s.Must(&wire.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true, Arguments: wire.Table{"x-delayed-type": "fanout"}},
+			&wire.QueueBind{Exchange: "later", Queue: "jobs"}, &wire.BasicQos{PrefetchCount: 100}, &wire.BasicConsume{Queue: "jobs", ConsumerTag: "c"})
+		for n := 1; n <= 20; n++ {
+			s.awaitDelivery(n, "jobs")
+			s.Ack()
+			s.publishIDs("later", "", wire.Table{"x-delay": int32(1)}, "job")
+		}
+	})
+}
+
+func TestAnAMQP10ClientCanPublishAUniqueJobAgainRightAfterAcceptingIt(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		s := c.Publisher("producer", c.Machines[0])
+		s.fillQueue("jobs", uniqueJobs(), "job")
+		conn, err := c.network.Dialer("worker")(t.Context(), c.Machines[c.other(c.Leads("jobs"))].host+amqpPort)
+		if err != nil {
+			t.Fatal(err)
+		}
+		j := amqp10test.New(t, conn).ConnectJMS("worker")
+		j.Coordinate(0)
+		j.Produce(1, "jobs", "queue")
+		j.Consume(2, "k", queueSource10("jobs"))
+		for n := range uint32(10) {
+			j.Credit(2, n, 1)
+			id := j.Receive().DeliveryID.Value
+			if n%2 == 0 {
+				j.Settle(id, id, wire10.Accepted{})
+				j.Put(1, nil, bare10("job"))
+				continue
+			}
+			txn := j.Declare(0)
+			j.Put(1, txn, bare10("job")) // it is routed before the acknowledgement, and committed after it
+			j.Settle(id, id, wire10.Accepted{})
+			j.Discharge(0, txn, false)
+		}
+		s.expectStored(c.Machines[0], "jobs", "job")
 	})
 }
 

@@ -193,7 +193,7 @@ func (k *consumer) Cancelled(reason error) {
 	if errors.Is(reason, leader.ErrFilterWithGroups) {
 		// The leader has requeued the consumer's unacknowledged messages. A client that got basic.cancel would assume that it still held
 		// them, so close the channel instead. Only the reader goroutine may close a channel, so fire the ack timer to wake that goroutine.
-		ch.failure = protocolError(wire.PreconditionFailed, "%v or a fair key: queue '%s' now has x-group-key or x-fair-key", reason, k.Queue.Name)
+		ch.failure = protocolError(wire.PreconditionFailed, "%v: queue '%s' now has x-group-key or x-fair-key", reason, k.Queue.Name)
 		now := ch.c.clock()
 		ch.c.setAckTimer(now, now)
 		o.mu.Unlock()

@@ -183,7 +183,7 @@ func (f *fair) deliver(c *Consumer, k *fairKey, it *queue.Item) (d Delivery, _ o
 		return Delivery{}, tryAgain
 	}
 	if c.NoAck {
-		f.keys.unlist(k) // remove puts it at the end of its line
+		f.keys.unlist(k) // remove puts it at the end of its bucket
 	} else {
 		f.keys.hold(k, it.Seq)
 	}
@@ -232,6 +232,7 @@ func (f *fair) Discarding(_ control.Fate, it queue.Item) {
 	if it.Seq > f.cursor || !f.q.load(&it, &m) { // get removes an unreadable message later
 		return
 	}
+	f.q.msgs.ChargeRead(len(m.Body))
 	id, _ := f.keyOf(&m)
 	if k := f.keys.byID[id]; k != nil {
 		f.keys.remove(k, fairOrder(&it))

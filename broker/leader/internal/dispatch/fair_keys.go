@@ -14,7 +14,7 @@ type fairKey struct {
 	waiting seqs.Set // see fairOrder
 	unacked int
 
-	listed     bool // the key is in fairKeys.lines[unacked]
+	listed     bool // the key is in fairKeys.buckets[unacked]
 	prev, next *fairKey
 }
 
@@ -25,15 +25,15 @@ const (
 	fairKeyBytes = 160
 )
 
-// line holds the keys that have waiting messages and the same number of unacknowledged ones, in the order in which they got there.
-type line struct{ first, last *fairKey }
+// bucket holds the keys that have waiting messages and the same number of unacknowledged ones, in the order in which they got there.
+type bucket struct{ first, last *fairKey }
 
 // fairKeys decides which key is served next. No operation's cost depends on the number of keys. It does not access the log.
 type fairKeys struct {
 	byID    map[uint64]*fairKey
 	holders map[uint64]*fairKey // the key of each unacknowledged message, by sequence number
-	lines   []line              // by the number of unacknowledged messages
-	used    seqs.Set            // the indexes of the lines that have keys
+	buckets []bucket            // by the number of unacknowledged messages
+	used    seqs.Set            // the indexes of the buckets that have keys
 	spare   []*fairKey
 
 	waiting, listed    int // the waiting messages, and the keys that have any
@@ -67,7 +67,7 @@ func (t *fairKeys) next() *fairKey {
 	if t.used.Empty() {
 		return nil
 	}
-	return t.lines[t.used.First()].first
+	return t.buckets[t.used.First()].first
 }
 
 // add makes a message wait under k.
@@ -109,8 +109,8 @@ func (t *fairKeys) release(seq uint64) {
 	t.unlist(k)
 	k.unacked--
 	t.review(k)
-	if len(t.holders) == 0 && len(t.lines) > spareKeys { // every key is in the first line now
-		t.lines = slices.Clone(t.lines[:1])
+	if len(t.holders) == 0 && len(t.buckets) > spareKeys { // every key is in the first bucket now
+		t.buckets = slices.Clone(t.buckets[:1])
 	}
 }
 
@@ -124,7 +124,7 @@ func (t *fairKeys) clear() {
 	t.waiting = 0
 }
 
-// review puts a key with waiting messages at the end of its line, unless it is in line already. It forgets an unused key.
+// review puts a key with waiting messages at the end of its bucket, unless it is in it already. It forgets an unused key.
 func (t *fairKeys) review(k *fairKey) {
 	if !k.waiting.Empty() {
 		t.list(k)
@@ -145,17 +145,17 @@ func (t *fairKeys) list(k *fairKey) {
 	if k.listed {
 		return
 	}
-	for len(t.lines) <= k.unacked {
-		t.lines = append(t.lines, line{})
+	for len(t.buckets) <= k.unacked {
+		t.buckets = append(t.buckets, bucket{})
 	}
-	l := &t.lines[k.unacked]
-	if l.last == nil {
-		l.first = k
+	b := &t.buckets[k.unacked]
+	if b.last == nil {
+		b.first = k
 		t.used.Add(uint64(k.unacked))
 	} else {
-		l.last.next = k
+		b.last.next = k
 	}
-	k.listed, k.prev, l.last = true, l.last, k
+	k.listed, k.prev, b.last = true, b.last, k
 	t.listed++
 }
 
@@ -163,18 +163,18 @@ func (t *fairKeys) unlist(k *fairKey) {
 	if !k.listed {
 		return
 	}
-	l := &t.lines[k.unacked]
+	b := &t.buckets[k.unacked]
 	if k.prev == nil {
-		l.first = k.next
+		b.first = k.next
 	} else {
 		k.prev.next = k.next
 	}
 	if k.next == nil {
-		l.last = k.prev
+		b.last = k.prev
 	} else {
 		k.next.prev = k.prev
 	}
-	if l.first == nil {
+	if b.first == nil {
 		t.used.Remove(uint64(k.unacked))
 	}
 	k.listed, k.prev, k.next = false, nil, nil

@@ -1,7 +1,7 @@
 package dispatch
 
 // Settings.MaxUnacked needs no state of its own. The tracker knows every unacknowledged message, and a new leader delivers nothing until
-// the edges have reported theirs. A settlement frees its place at once: if it is lost in a failover, its edge resends it or has exited.
+// the edges have reported theirs. A settlement frees its slot at once: if it is lost in a failover, its edge resends it or has exited.
 
 // AtUnackedLimit reports whether the queue must deliver nothing until a message is settled. That includes no-ack deliveries.
 func (q *Queue) AtUnackedLimit() bool {

@@ -29,5 +29,5 @@ func (q *Queue) ChargeIndex(bytes int64) {
 
 // IndexMayGrow reports whether the budget could hold the index twice. The margin keeps a backlog from making declarations fail.
 func (q *Queue) IndexMayGrow() bool {
-	return q.indexMemory.account.CheckFit(q.indexMemory.bytes) == nil
+	return q.indexMemory.account.Fits(q.indexMemory.bytes)
 }

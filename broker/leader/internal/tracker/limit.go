@@ -108,7 +108,7 @@ func (q *Queue) sizeIfLimited(ref queue.Ref) int {
 		return control.UnknownBytes
 	}
 	size := q.env.Store.BodySize(ref)
-	q.spend(readSteps + size/bytesPerStep)
+	q.ChargeRead(size)
 	return size
 }
 

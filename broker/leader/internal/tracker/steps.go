@@ -43,6 +43,9 @@ func (q *Queue) spend(steps int) {
 	q.env.steps -= steps
 }
 
+// ChargeRead takes the steps for a message that was read from the log without being delivered.
+func (q *Queue) ChargeRead(bodyBytes int) { q.spend(readSteps + bodyBytes/bytesPerStep) }
+
 // mustYield reports whether this pass has used up its allowance. If so, it requests another pass.
 func (q *Queue) mustYield() bool {
 	if q.steps > 0 {

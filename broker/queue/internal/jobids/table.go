@@ -36,6 +36,14 @@ func (t *Table) Len() uint64 {
 	return t.entries
 }
 
+// FirstQueued returns the lowest number of a queued message that holds an ID, or 0. The receiver may be nil.
+func (t *Table) FirstQueued() uint64 {
+	if t == nil || len(t.lists[Queued]) == 0 {
+		return 0
+	}
+	return numberOf(t.lists[Queued][0].entries)
+}
+
 // Taken reports whether a message holds the ID. The receiver may be nil.
 func (t *Table) Taken(d Digest) bool { return t != nil && t.taken[d] > 0 }
 
