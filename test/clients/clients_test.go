@@ -191,10 +191,3 @@ func recovery(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	check(t, s.Start(ctx))
 	end(true)
 }
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

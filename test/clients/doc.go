@@ -5,4 +5,6 @@
 // A script's arguments are a phase and the node addresses. In the "features" phase, the script exercises its library through two nodes. In
 // the "blocked" phase, the nodes raise a disk alarm while all scripts publish. In the "recovery" phase, all scripts connect to one node,
 // and that node is killed.
+//
+// Those tests are in the long tier. The system tier runs Celery workers under the policies for job queues.
 package clients

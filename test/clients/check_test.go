@@ -1,0 +1,12 @@
+//go:build system || long
+
+package clients
+
+import "testing"
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
