@@ -1,8 +1,12 @@
 package leader_test
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -187,6 +191,129 @@ func benchConsumers(b *testing.B, kind string, consumers int) {
 		engine.Publish(batched.Seal(queue.Session{Incarnation: 1, Epoch: 1}, uint64(n/batch+1)), func(queue.Result, error) {})
 		<-s.done
 	}
+}
+
+// jobSink acknowledges its deliveries in sorted spans, and leaves granting credit to the benchmark.
+type jobSink struct{ sink }
+
+func (s *jobSink) Send(ev leader.Event) {
+	ds, ok := ev.(leader.Deliveries)
+	if !ok {
+		return
+	}
+	spans := make([]leader.Span, 0, len(ds.List))
+	for i := range ds.List {
+		if seq, n := ds.List[i].Seq, len(spans); n > 0 && spans[n-1].Last+1 == seq {
+			spans[n-1].Last = seq
+		} else {
+			spans = append(spans, leader.Span{First: seq, Last: seq})
+		}
+	}
+	slices.SortFunc(spans, func(a, b leader.Span) int { return cmp.Compare(a.First, b.First) })
+	s.number++
+	_ = s.at.Request(leader.Settle{Sub: ds.Sub, Queue: q1, Number: s.number, Answer: leader.Ack, Spans: spans})
+	if s.left -= len(ds.List); s.left == 0 {
+		s.done <- struct{}{}
+	}
+}
+
+const jobBatch = 1000
+
+// BenchmarkJobs compares the settings of job queues with a plain queue, behind a standing backlog. One operation is one batch. Like
+// BenchmarkGroups, it covers only the engine and the state machine, so its ratios are much higher than a node's.
+func BenchmarkJobs(b *testing.B) {
+	var plainCPU float64
+	for _, c := range []struct {
+		name     string
+		settings queue.Settings
+		keys     int
+	}{
+		{"plain", queue.Settings{}, 100_000},
+		{"unique", queue.Settings{UniqueJobs: true}, 100_000},
+		{"max-unacked", queue.Settings{MaxUnacked: jobBatch / 2}, 100_000},
+		{"fair-100", queue.Settings{FairKey: "header:tenant"}, 100},
+		{"fair-100000", queue.Settings{FairKey: "header:tenant"}, 100_000},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			cpu := benchJobs(b, c.settings, c.keys)
+			if c.name == "plain" {
+				plainCPU = cpu
+			}
+			b.ReportMetric(cpu, "CPU-ns/message")
+			if plainCPU > 0 {
+				b.ReportMetric(cpu/plainCPU, "x-plain")
+			}
+		})
+	}
+}
+
+// benchJobs returns the CPU time per message in nanoseconds.
+func benchJobs(b *testing.B, settings queue.Settings, keys int) float64 {
+	const backlog, warmUp = 250_000, 100_000 // every key always waits, and only each key's first message is delivered in publish order
+	s := &jobSink{sink{done: make(chan struct{})}}
+	engine, at := startBench(b, settings, s)
+	s.at = at
+	must(b, at.Request(subscription(1, leader.Consumer{Bytes: 1 << 60})))
+	next, batches := jobMessages(b, keys), uint64(0)
+	publish := func() {
+		var batched queue.Builder
+		for range jobBatch {
+			batched.Add([]queue.ID{q1}, next())
+		}
+		batches++
+		engine.Publish(batched.Seal(queue.Session{Incarnation: 1, Epoch: 1}, batches), func(queue.Result, error) {})
+	}
+	turnOver := func() {
+		publish()
+		s.left = jobBatch
+		must(b, at.Request(leader.Credit{Sub: 1, Messages: jobBatch}))
+		<-s.done
+	}
+	for range backlog / jobBatch {
+		publish()
+	}
+	for range warmUp / jobBatch {
+		turnOver()
+	}
+	b.ReportAllocs()
+	before := processCPU(b)
+	for b.Loop() {
+		turnOver()
+	}
+	return float64(processCPU(b)-before) / float64(b.N*jobBatch)
+}
+
+// jobMessages returns a source of messages with distinct IDs. It uses each tenant once, and then again in a new random order. Each call
+// overwrites the previous message.
+func jobMessages(b *testing.B, tenants int) func() *queue.Message {
+	const tenantMark, idMark = "tenant-digits", "message-id-digits"
+	m := plain(string(make([]byte, 64)))
+	var err error
+	m.Properties, err = wire.Properties{Headers: wire.Table{"tenant": tenantMark}, MessageID: idMark}.Append(nil)
+	must(b, err)
+	field := func(mark string) []byte { return m.Properties[bytes.Index(m.Properties, []byte(mark)):][:len(mark)] }
+	fill := func(digits []byte, n int) {
+		for i := range digits {
+			digits[i], n = 'a'+byte(n&15), n>>4
+		}
+	}
+	tenant, id, rng, sent := field(tenantMark), field(idMark), rand.New(rand.NewPCG(1, 1)), 0
+	var order []int
+	return func() *queue.Message {
+		if sent%tenants == 0 {
+			order = rng.Perm(tenants)
+		}
+		fill(tenant, order[sent%tenants])
+		fill(id, sent)
+		sent++
+		return &m
+	}
+}
+
+func processCPU(b *testing.B) time.Duration {
+	var u syscall.Rusage
+	must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 // counter is a consumer that counts deliveries and never settles them.

@@ -147,6 +147,41 @@ func BenchmarkSettle(b *testing.B) {
 	})
 }
 
+// BenchmarkUniqueJobs publishes and acknowledges batches behind a standing backlog, in turn on a plain queue and on one with unique jobs.
+func BenchmarkUniqueJobs(b *testing.B) {
+	const batch = 250
+	for _, size := range []int{1000, 1_000_000} {
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			queues := [...]*idPublisher{newIDPublisher(b, Configure{Queue: 1}), newIDPublisher(b, Configure{1, uniqueJobs})}
+			var spent [len(queues)]time.Duration
+			sent := 0
+			for ; sent < size; sent += batch {
+				for _, p := range queues {
+					p.send(numbered(sent, sent+batch)...)
+				}
+			}
+			for ; b.Loop(); sent += batch {
+				messages, oldest := numbered(sent, sent+batch), uint64(sent-size+1)
+				ack := Entry{Commands: []Command{Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: oldest, Last: oldest + batch - 1}}}}}
+				for i, p := range queues {
+					publish := p.entry(messages...)
+					start := time.Now()
+					p.state.Apply(publish)
+					p.state.Apply(ack)
+					spent[i] += time.Since(start)
+				}
+			}
+			if ids := queues[1].state.Queue(1).jobs.Len(); ids != uint64(size) {
+				b.Fatalf("the queue holds %d IDs, want %d", ids, size)
+			}
+			b.ReportMetric(0, "ns/op") // mostly the time to build the batches
+			b.ReportMetric(float64(spent[0])/float64(b.N*batch), "plain-ns/message")
+			b.ReportMetric(float64(spent[1])/float64(b.N*batch), "unique-ns/message")
+			b.ReportMetric(float64(spent[1])/float64(spent[0]), "x-plain")
+		})
+	}
+}
+
 func BenchmarkAfterInSequence(b *testing.B) {
 	for _, size := range []int{1, 100} {
 		b.Run(fmt.Sprintf("batches of %d", size), func(b *testing.B) {
