@@ -12,6 +12,7 @@ var (
 	cpuPerCommit = figure{"CPU µs per commit", cpuPerMessage.value, false}
 	memoryGrowth = figure{"Memory growth while filling, MB", func(r Result) float64 { return float64(r.RSSGrowth) / 1e6 }, false}
 	memoryAtRest = figure{"Memory growth at rest, MB", func(r Result) float64 { return float64(r.RSSGrowthAtRest) / 1e6 }, false}
+	peakMemory   = figure{"Peak memory of a node, MB", func(r Result) float64 { return float64(r.PeakRSS) / 1e6 }, false}
 	maxLateness  = figure{"Maximum lateness, ms", func(r Result) float64 { return millis(r.MaxLateness) }, false}
 )
 
@@ -23,6 +24,14 @@ var featureRows = []struct {
 	{"dedup", "Deduplication", cpuPerMessage},
 	{"groups", "Message groups", cpuPerMessage},
 	{"selectors", "Selectors", cpuPerMessage},
+	{"unique", "Unique jobs", cpuPerMessage},
+	{"unique", "Unique jobs", peakMemory},
+	{"max-unacked", "Limit on unacknowledged messages", cpuPerMessage},
+	{"max-unacked", "Limit on unacknowledged messages", peakMemory},
+	{"fair100", "Fair queue, 100 keys", cpuPerMessage},
+	{"fair100", "Fair queue, 100 keys", peakMemory},
+	{"fair100k", "Fair queue, 100,000 keys", cpuPerMessage},
+	{"fair100k", "Fair queue, 100,000 keys", peakMemory},
 	{"tx", "Transactions within a group", commitRate},
 	{"tx", "Transactions within a group", cpuPerCommit},
 	{"txacross", "Transactions across groups", commitRate},

@@ -252,16 +252,17 @@ func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
 		}
 		sample := Result{
 			Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond,
-			RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second,
+			RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second, PeakRSS: 150e6,
 		}
 		if !w.Once && !strings.HasPrefix(w.Name, "tx") {
-			sample.Baseline = &Result{CPU: 20, P99: 4 * time.Millisecond}
+			sample.Baseline = &Result{CPU: 20, P99: 4 * time.Millisecond, PeakRSS: 100e6}
 		}
 		r.Samples = append(r.Samples, slices.Repeat([]Result{sample}, r.wanted(w, IDWarren))...)
 	}
 	check(t, PublishFeatures(root, reload(t, r)))
 	checkContains(t, readFile(t, root, referencePage),
 		"| Deduplication | CPU µs per message | 20.0 ±0% | 25.0 ±0% | 1.25 ±0% |",
+		"| Fair queue, 100,000 keys | Peak memory of a node, MB | 100 ±0% | 150 ±0% | 1.50 ±0% |",
 		"| Flood under a rate quota | Confirm p99, ms | 4.00 ±0% | 5.00 ±0% | 1.25 ±0% |",
 		"| Transactions across groups | Commits/s | | 900 ±0% | |",
 		"| Memory growth while filling, MB | | 101 | |",

@@ -55,6 +55,7 @@ type Result struct {
 	Baseline        *Result       `json:"baseline,omitempty"`           // result of the same load with the measured feature off, or without the competing tenant
 	RSSGrowth       int64         `json:"rss_growth,omitempty"`         // largest RSS growth of any node, in bytes
 	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // like RSSGrowth, but after the nodes have been idle
+	PeakRSS         int64         `json:"peak_rss,omitempty"`           // highest RSS of any node since the cluster started, in bytes
 	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // longest delay from a scheduled message's due time to its delivery
 }
 

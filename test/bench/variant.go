@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"strconv"
 	"sync/atomic"
@@ -26,13 +27,16 @@ type variant struct {
 	queueArgs amqp.Table
 	consumers []amqp.Table // the arguments of each consumer
 	warmUp    int          // number of warm-up messages in addition to variantWarmUp
+	// backlog is the number of messages that stay in the queue throughout. The consumers then acknowledge one message for each publish.
+	backlog int
 
 	// Each of these callbacks may be nil.
 	headers func(n int) amqp.Table                     // returns the headers of the nth message
 	check   func(consumer int, d *amqp.Delivery) error // called before each acknowledgement
-	probe   func(ch *amqp.Channel, queue string) error // runs after the queue is drained, to verify that the feature is active
+	probe   func(ch *amqp.Channel, queue string) error // runs after the load, to verify that the feature is active
 
-	sent int // messages published so far
+	sent    int           // messages published so far
+	surplus chan struct{} // one element for each message beyond the backlog; nil without a backlog
 }
 
 // messageID formats n as an ID with the length of a UUID. Zero padding makes the IDs sort in numeric order.
@@ -132,6 +136,9 @@ func againstPlainQueue(newVariant func() *variant) measureFunc {
 	return func(ctx context.Context, s *session, w Workload, r *Result) error {
 		v := newVariant()
 		plain := &variant{consumers: make([]amqp.Table, len(v.consumers)), headers: v.headers}
+		if v.backlog > 0 { // both queues must have turned over the same part of their backlog
+			plain.backlog, plain.warmUp = v.backlog, v.warmUp
+		}
 		var before, after Result
 		if err := plain.measure(ctx, s, w, &before); err != nil {
 			return fmt.Errorf("baseline: %w", err)
@@ -154,17 +161,21 @@ func (v *variant) measure(ctx context.Context, s *session, w Workload, r *Result
 	if err := errors.Join(s.declare(ctx, t), isolate(ctx, s)); err != nil {
 		return err
 	}
-	err := withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
-		if err := l.publish(ctx, featureLimit, variantWarmUp+v.warmUp); err != nil {
-			return err
-		}
-		return l.drain(ctx)
-	})
-	if err != nil {
+	if err := v.fill(ctx, s, w); err != nil {
+		return fmt.Errorf("fill the backlog: %w", err)
+	}
+	if err := sendMessages(ctx, s, w, t, variantWarmUp+v.warmUp); err != nil {
 		return fmt.Errorf("warm-up: %w", err)
 	}
 	if err := s.measureMessages(ctx, w, t, r); err != nil {
 		return err
+	}
+	for _, n := range s.Processes().Nodes {
+		peak, err := n.PeakResident()
+		if err != nil {
+			return err
+		}
+		r.PeakRSS = max(r.PeakRSS, peak)
 	}
 	if v.probe != nil {
 		if err := s.withChannel(t.Leader(0), func(ch *amqp.Channel) error { return v.probe(ch, t.Queue(0)) }); err != nil {
@@ -172,6 +183,28 @@ func (v *variant) measure(ctx context.Context, s *session, w Workload, r *Result
 		}
 	}
 	return s.delete(ctx, t)
+}
+
+// fill publishes the backlog, if the variant has one.
+func (v *variant) fill(ctx context.Context, s *session, w Workload) error {
+	if v.backlog == 0 {
+		return nil
+	}
+	t := w.topology()
+	t.NoConsumer, v.surplus = true, nil
+	err := sendMessages(ctx, s, w, t, v.backlog)
+	v.surplus = make(chan struct{}, math.MaxInt32) // empty elements take no memory
+	return err
+}
+
+// sendMessages publishes n messages, and waits for their confirms and deliveries.
+func sendMessages(ctx context.Context, s *session, w Workload, t Topology, n int) error {
+	return withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
+		if err := l.publish(ctx, featureLimit, n); err != nil {
+			return err
+		}
+		return l.drain(ctx)
+	})
 }
 
 // applyTo returns a new session on the same cluster. The new session's clients use the variant.
@@ -207,7 +240,8 @@ func (c variantClient) Declare(_ context.Context, t Topology, queue int) error {
 }
 
 // Consume starts each consumer on a channel of its own.
-func (c variantClient) Consume(_ context.Context, t Topology, queue int, delivered func(error)) error {
+func (c variantClient) Consume(ctx context.Context, t Topology, queue int, delivered func(error)) error {
+	surplus := c.surplus
 	for i, args := range c.consumers {
 		ch, err := c.conn.Channel()
 		if err != nil {
@@ -222,6 +256,13 @@ func (c variantClient) Consume(_ context.Context, t Topology, queue int, deliver
 		}
 		go func() {
 			for d := range deliveries {
+				if surplus != nil {
+					select {
+					case <-surplus:
+					case <-ctx.Done():
+						return
+					}
+				}
 				var err error
 				if c.check != nil {
 					err = c.check(i, &d)
@@ -243,6 +284,9 @@ func (c variantClient) Publisher(t Topology, window int, confirmed func(error)) 
 			m.Headers = c.headers(c.sent)
 		}
 		c.sent++
+		if c.surplus != nil {
+			c.surplus <- struct{}{}
+		}
 		return c.ch.Publish("", key, false, false, m)
 	}, nil
 }

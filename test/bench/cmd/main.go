@@ -73,7 +73,7 @@ func main() {
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog; with -publish, write only these results")
 	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
-	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
+	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, job queues, transactions, quotas and scheduling; with -publish, write only their results")
 	flag.BoolVar(&o.streams, "streams", false, "measure publishing and replay over the stream protocol, in all sizes and on 1 and 3 nodes")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time allowed to add the queues, connections or backlog for the next point; a slower broker's curve ends there")
 	flag.BoolVar(&o.publish, "publish", false, "measure nothing, and write the newest saved run or FILE into the documentation")
