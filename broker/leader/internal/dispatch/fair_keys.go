@@ -9,9 +9,9 @@ import (
 
 // fairKey is one value of a fair queue's key. It exists only while it has a waiting or unacknowledged message.
 type fairKey struct {
-	id      uint64   // a hash of the value; values that collide share their turns
-	name    []byte   // the start of the value
-	waiting seqs.Set // see fairOrder
+	id      uint64      // a hash of the value; values that collide share their turns
+	name    []byte      // the start of the value
+	waiting seqs.Sparse // see fairOrder
 	unacked int
 
 	listed     bool // the key is in fairKeys.buckets[unacked]
@@ -118,7 +118,7 @@ func (t *fairKeys) release(seq uint64) {
 func (t *fairKeys) clear() {
 	for _, k := range t.byID {
 		t.bytes -= k.waiting.Bytes()
-		k.waiting = seqs.Set{}
+		k.waiting = seqs.Sparse{}
 		t.review(k)
 	}
 	t.waiting = 0
