@@ -63,8 +63,9 @@ func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 
 // deduplicationJSON holds the effective deduplication settings of a queue or exchange.
 type deduplicationJSON struct {
-	State  string `json:"state"`         // "on", or "needs_opt_in" if the argument predates cluster level 3 and a policy must enable it
-	TTL    uint32 `json:"ttl,omitempty"` // ms
+	State  string `json:"state"`           // "on", or "needs_opt_in" if the argument predates cluster level 3 and a policy must enable it
+	Scope  string `json:"scope,omitempty"` // "window", or "queued", which has no TTL and no Size
+	TTL    uint32 `json:"ttl,omitempty"`   // ms
 	Size   uint32 `json:"size,omitempty"`
 	Header string `json:"header,omitempty"`
 }
@@ -73,11 +74,21 @@ type deduplicationJSON struct {
 func showDeduplication(d queue.Deduplication, awaitsOptIn bool) *deduplicationJSON {
 	switch {
 	case d.Enabled():
-		return &deduplicationJSON{"on", d.TTL, d.Size, cmp.Or(d.Header, queue.DeduplicationHeader)}
+		return &deduplicationJSON{"on", "window", d.TTL, d.Size, cmp.Or(d.Header, queue.DeduplicationHeader)}
 	case awaitsOptIn:
 		return &deduplicationJSON{State: "needs_opt_in"}
 	}
 	return nil
+}
+
+// queueDeduplication is showDeduplication for a queue, which may have unique jobs instead of a window.
+func queueDeduplication(t *topology.Topology, q *topology.Queue) *deduplicationJSON {
+	d := t.Deduplication(q)
+	j := showDeduplication(d, t.AwaitsOptIn(q))
+	if d.Enabled() && t.Settings(q).UniqueJobs {
+		j.Scope, j.TTL, j.Size = "queued", 0, 0
+	}
+	return j
 }
 
 // messageGroupsJSON holds the extra fields of a queue that uses message groups.

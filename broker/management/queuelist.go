@@ -234,6 +234,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 		Duplicates: q.Duplicates, DeduplicationIDs: q.DeduplicationIDs, Ledger: showLedger(q.Ledger), RestoreIncomplete: q.RestoreIncomplete,
 	}
 	f.messageGroupsJSON = showMessageGroups(q.GroupStats)
+	f.unackedLimitJSON, f.fairJSON = showJobs(q.Jobs)
 	if q.RemoteKnown || (j.Type == "stream" && q.Bytes == 0) { // a leader leaves an unused stream out of its report
 		f.tiersJSON = &tiersJSON{Local: q.Bytes - q.RemoteBytes, Remote: q.RemoteBytes}
 	}

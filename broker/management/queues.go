@@ -97,6 +97,8 @@ type queueJSON struct {
 	EffectivePolicy map[string]any `json:"effective_policy_definition"`
 	DeliveryLimit   any            `json:"delivery_limit,omitempty"`    // a number, or "unlimited"
 	MaxDeliveryRate float64        `json:"max_delivery_rate,omitempty"` // the effective limit in messages per second
+	MaxUnacked      uint32         `json:"max_unacked,omitempty"`
+	FairKey         string         `json:"fair_key,omitempty"`
 
 	Settings      map[string]any     `json:"effective_settings,omitzero"` // see wantsSettings
 	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
@@ -144,6 +146,8 @@ type queueStats struct {
 	Ledger *ledgerJSON `json:"ledger,omitempty"`
 
 	*messageGroupsJSON
+	*unackedLimitJSON
+	*fairJSON
 	*tiersJSON
 
 	from       *observe.Queue
@@ -165,6 +169,8 @@ type queueDetails struct {
 	MissingDeadLetterExchange string `json:"missing_dead_letter_exchange,omitempty"`
 
 	SuperStreams []string `json:"super_streams,omitempty"` // the super streams of which this stream is a partition
+
+	FairBacklogs []keyBacklogJSON `json:"fair_backlogs,omitzero"` // nil unless the queue is fair and the caller may read its messages
 
 	// OpenFiles is 0 for every node, because all queues share the node's log.
 	OpenFiles  map[string]int `json:"open_files,omitempty"`
@@ -260,11 +266,12 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	if only == "effective_settings" {
 		j.Settings = effectiveSettings(t, q)
 	}
-	if wanted("max_delivery_rate") {
-		j.MaxDeliveryRate = t.Settings(q).Controls.DeliveryRate
+	if wanted("max_delivery_rate") || wanted("max_unacked") || wanted("fair_key") {
+		s := t.Settings(q)
+		j.MaxDeliveryRate, j.MaxUnacked, j.FairKey = s.Controls.DeliveryRate, s.MaxUnacked, string(s.FairKey)
 	}
 	if wanted("deduplication") {
-		j.Deduplication = showDeduplication(t.Deduplication(q), t.AwaitsOptIn(q))
+		j.Deduplication = queueDeduplication(t, q)
 	}
 	if wanted("delivery_limit") && policy.KindOf(q.Arguments) == policy.QuorumQueue {
 		j.DeliveryLimit = "unlimited"
@@ -316,9 +323,11 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: sampling, Heads: readsHeads(r, 1), Publishers: true})
 	s.addOwners(r.Context(), list, []topology.Queue{q})
 	delayed := s.delayed(r.Context(), s.delaysFor(&q), sampling)
+	backlogs := showFairBacklogs(r, &q, list[0].queueStats)
 	ctx := api.WithoutWarnings(r.Context()) // most commands that read a queue ignore its consumers
 	return s.clients.consumersOf(&q).With(ctx, func(consumers []Consumer) error {
 		s.addDetails(&list[0], &q, consumers, delayed)
+		list[0].FairBacklogs = backlogs
 		return api.ReplyOne(w, r, list[0])
 	})
 }

@@ -115,12 +115,17 @@ func TestReportOfStuckClientsIsLimitedInSize(t *testing.T) {
 	for i := range 3 * maxStuck {
 		w.clients = append(w.clients, Connection{Name: fmt.Sprintf("c%03d", i), State: "blocked"})
 	}
+	all := w.clients
+	w.clients = all[:maxStuck]
+	w.do("GET /api/warren/stuck")
+	needed := w.told
+	w.clients, w.told = all, 0
 	code, got := w.do("GET /api/warren/stuck")
 	if n := strings.Count(got, `"state":"blocked"`); code != http.StatusOK || n != maxStuck || !strings.HasPrefix(listsOf(got), `{"blocked":[{"name":"c000"`) {
 		t.Errorf("%d with %d: %.200s", code, n, got)
 	}
-	if perClient := w.told / (3 * maxStuck); perClient > 60 {
-		t.Errorf("nodes sent %d bytes", w.told)
+	if w.told > needed+maxStuck {
+		t.Errorf("nodes sent %d bytes, but only %d with %d clients", w.told, needed, maxStuck)
 	}
 }
 

@@ -70,6 +70,16 @@ func cursors(responses []Response) map[string]cursor {
 // statistic computes one value of a queue.
 type statistic func(group uint64, f *leader.Figures) float64
 
+// ofJobs returns a statistic that is 0 for a queue without leader.JobStats.
+func ofJobs(of func(*leader.JobStats) uint64) statistic {
+	return func(_ uint64, f *leader.Figures) float64 {
+		if f.Jobs == nil {
+			return 0
+		}
+		return float64(of(f.Jobs))
+	}
+}
+
 // HeadColumn is the timestamp of each queue's first message. It is the only column that requires reading messages.
 const HeadColumn = "head_message_timestamp"
 
@@ -94,6 +104,8 @@ var queueColumns = func() map[string]observe.Column {
 	now("group_keys_owned", func(_ uint64, f *leader.Figures) float64 { return float64(f.KeysOwned) })
 	now("messages_waiting_for_key", func(_ uint64, f *leader.Figures) float64 { return float64(f.KeyWaiting) })
 	now("deduplication_ids", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeduplicationIDs) })
+	now("fair_keys", ofJobs(func(j *leader.JobStats) uint64 { return j.FairKeys }))
+	now("messages_unscanned", ofJobs(func(j *leader.JobStats) uint64 { return j.Unscanned }))
 	now("consumers", func(_ uint64, f *leader.Figures) float64 { return float64(f.Consumers) })
 	now("messages_scheduled", func(_ uint64, f *leader.Figures) float64 { return float64(f.Scheduled) })
 	now("message_bytes", bytesOf)
