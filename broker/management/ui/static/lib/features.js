@@ -8,7 +8,7 @@ import { bytes, count, duration } from "./format.js";
  * @property {boolean} [auto_delete]
  * @property {boolean} [exclusive]
  * @property {Record<string, any>} [effective_settings]
- * @property {{state: string}} [deduplication]
+ * @property {{state: string, scope?: string}} [deduplication]
  */
 
 /**
@@ -39,7 +39,9 @@ export function featuresOf(q) {
   add("D", "Durable", q.durable);
   add("AD", "Auto-delete", q.auto_delete);
   add("Excl", "Exclusive", q.exclusive);
-  add("Dedup", "Drops duplicates", q.deduplication?.state === "on");
+  const unique = q.deduplication?.scope === "queued";
+  add("Dedup", "Drops duplicates", q.deduplication?.state === "on" && !unique);
+  add("Uniq", "Unique jobs", unique);
   add("Dedup off", "Deduplication needs an opt-in", q.deduplication?.state === "needs_opt_in");
   add("?", "Other features are unknown, because the node runs an older release", !q.effective_settings);
   if (q.type === "stream") {
@@ -58,6 +60,8 @@ export function featuresOf(q) {
   add("DLK", "Dead letter routing key", settings["dead-letter-routing-key"]);
   add("Pri", "Maximum priority", settings["max-priority"]);
   add("Grp", "Message groups by", settings["group-key"]);
+  add("Fair", "Fair by", settings["fair-key"]);
+  add("Unack", "Unacked limit", settings["max-unacked"], count);
   add("CTA", "Consumer timeout action", settings["consumer-timeout-action"]);
   add("SAC", "Single active consumer", settings["single-active-consumer"]);
   return features;

@@ -14,6 +14,7 @@ import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Redirect, Section, Trouble } from "../parts/small.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
+import { FairBacklogs, unackedLimitFacts } from "../parts/jobs.js";
 import { Ledger } from "../parts/ledger.js";
 import { Paged, Table, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
@@ -30,7 +31,8 @@ const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", let
 
 // All but the consumers, who may be thousands.
 const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_settings,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,group,pinned,move,state,policy,operator_policy,idle_since,consumers,message_bytes,message_bytes_ready,message_stats," +
-  "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,messages_scheduled,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
+  "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,messages_scheduled,group_key,group_keys_owned,messages_waiting_for_key," +
+  "max_unacked,unacked_limit_reached,fair_key,fair_keys,messages_unscanned,fair_backlogs," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
   const past = usePast(path("queues", vhost, name), lines);
@@ -77,6 +79,7 @@ function Overview({ q, vhost, name, past, at }) {
       lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"], ...(delayed ? [["delayed", "Delayed", "--violet"]] : []), ["letters", "Dead letters pending", "--red"]]} />
     <${Chart} title="Message rates" past=${past} now=${at} format=${rate} lines=${[["in", "Publish", "--blue"], ["out", "Deliver / get", "--orange"], ["ack", "Ack", "--violet"], ["again", "Redelivered", "--red"]]} />
   </div>
+  ${q.fair_key && html`<${FairBacklogs} q=${q} />`}
   <${Section} title="Consumers"><${Paged} list=${consumers} by="tag or connection" caption="Consumers" columns=${consumerColumns.slice(1)} empty="This queue has no consumers." /><//>
   <${Section} title="Publishers">
     <${Paged} list=${publishers} at="publishers_" by="publisher" caption="Publishers" columns=${publisherColumns}
@@ -88,7 +91,7 @@ function Overview({ q, vhost, name, past, at }) {
       ["Type", queueType(q)], ["Virtual host", q.vhost], ["Leader", html`<${Node} name=${q.node} />`],
       ...moveFacts(q),
       ["Features", featuresOf(q).map(({ title }) => html`<div>${title}</div>`).concat(q.durable ? [] : html`<div>Transient</div>`)],
-      ...deduplicationFacts(q),
+      ...deduplicationFacts(q), ...unackedLimitFacts(q),
       ["Policy", q.policy], ["Operator policy", q.operator_policy], ["Idle since", when(q.idle_since)],
       q.members && ["Commit latency", duration(q.commit_latency)], ["Publishing channels", count(q.publishers)],
       q.messages_by_priority && ["Ready by priority", Object.entries(q.messages_by_priority).map(([priority, n]) => `${priority}: ${count(n)}`).join(", ")],

@@ -5,7 +5,7 @@ import { Badge } from "./small.js";
 
 /**
  * @typedef {object} Deduplicating
- * @property {{state: string, ttl?: number, size?: number, header?: string}} [deduplication]
+ * @property {{state: string, scope?: string, ttl?: number, size?: number, header?: string}} [deduplication]
  * @property {number} [deduplication_ids]
  * @property {number} [messages_deduplicated]
  */
@@ -17,7 +17,10 @@ import { Badge } from "./small.js";
 export function deduplicationFacts({ deduplication: d, deduplication_ids: ids, messages_deduplicated: dropped }) {
   /** @type {[string, unknown][]} */
   const facts = [];
-  if (d?.state === "on") facts.push(["Deduplication", `By ${d.header} or message_id, for ${duration(d.ttl)}, up to ${count(d.size)} IDs`]);
+  if (d?.state === "on") {
+    const scope = d.scope === "queued" ? "while the message is scheduled, ready or unacknowledged" : `for ${duration(d.ttl)}, up to ${count(d.size)} IDs`;
+    facts.push(["Deduplication", `By ${d.header} or message_id, ${scope}`]);
+  }
   if (d?.state === "needs_opt_in") {
     facts.push(["Deduplication", html`<${Badge} is="warn">needs opt-in<//> Duplicates are stored, because x-message-deduplication was declared before the cluster supported it.
       To drop them, set a policy with <code>message-deduplication: true</code>.`]);
