@@ -43,14 +43,16 @@ func (s *stuckAPI) localFacts(ctx context.Context, req *nodequery.Request) nodeF
 	perSecond := stats.Range{Last: second, Step: 1, Count: doctor.Window + 1}
 	f := nodeFacts{Node: s.nodes.Self(), Outcomes: s.outcomes.local(s.nodes.Self(), req), Holders: localHolders(s.clients(ctx), req)}
 	f.Unroutable = f.Outcomes.unroutable()
-	ids, looping := s.suspects(ctx, req, second)
+	all := scanBacklogs(ctx, s.observer)
+	groupIDs := all.idsByGroup()
+	ids, looping := s.suspects(ctx, req, second, all, groupIDs)
 	queues := s.observer.Queues(ctx, ids, &stats.Ranges{stats.Lengths: perSecond, stats.Rates: perSecond})
 	facts, unconsumed := make([]doctor.Queue, len(queues)), make(map[queue.ID]unconsumedQueue)
 	for i := range queues {
 		q := &queues[i]
 		q.Ledger = cmp.Or(q.Ledger, new(queue.Ledger))
 		var deadLetters bool
-		facts[i], deadLetters = s.queueFacts(q)
+		facts[i], deadLetters = s.queueFacts(q, groupIDs)
 		facts[i].Looping = looping[q.Queue]
 		if q.Consumers == 0 && q.Ledger.Count(queue.CountAcknowledged) == 0 && facts[i].Troubled() {
 			unconsumed[q.Queue] = unconsumedQueue{&facts[i], deadLetters}
@@ -67,7 +69,7 @@ func (s *stuckAPI) localFacts(ctx context.Context, req *nodequery.Request) nodeF
 
 // suspects selects the worst queues by each symptom, so that only a bounded number of histories is read. It also counts the looping
 // messages of the queues with the most redeliveries.
-func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second int64) (ids []queue.ID, looping map[queue.ID]uint64) {
+func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second int64, all backlogs, groupIDs idsByGroup) (ids []queue.ID, looping map[queue.ID]uint64) {
 	column := func(c observe.Column) (values []leader.Value) {
 		for _, g := range s.observer.Column(ctx, c) {
 			values = append(values, g.Values...)
@@ -78,14 +80,13 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 	for _, v := range s.observer.Rates(ctx, columnOf(stats.QueueSchema, "ack")) {
 		acknowledging[v.Queue] = true
 	}
-	all := scanBacklogs(ctx, s.observer)
 	consumed := all.values(func(b *backlog) (uint64, bool) { return b.ready + b.unacked, b.consumed && !acknowledging[b.queue] })
 	unconsumed := all.values(func(b *backlog) (uint64, bool) { return b.ready + b.unacked, !b.consumed })
 	letters := all.values(func(b *backlog) (uint64, bool) { return b.deadLetters, true })
 	growth := column(observe.Column{Kind: observe.AverageRate, Samples: stats.Range{Last: second, Step: doctor.Window / 3, Count: 2}})
 	ids = s.worstQueues(column(observe.Column{Kind: observe.RecentLosses}), req)
 	ids = append(ids, s.worstQueues(all.values(func(b *backlog) (uint64, bool) { return 1, b.copying }), req)...)
-	for _, values := range [][]leader.Value{consumed, unconsumed, growth, letters} {
+	for _, values := range append(jobSuspects(all, groupIDs), consumed, unconsumed, growth, letters) {
 		ids = append(ids, s.worstQueues(s.withoutStreams(values), req)...)
 	}
 	looping = make(map[queue.ID]uint64)
@@ -133,12 +134,14 @@ func (s *stuckAPI) worstQueues(values []leader.Value, req *nodequery.Request) (i
 }
 
 // queueFacts converts a queue's statistics, and reports whether the queue has a dead-letter exchange. A deleted queue has no facts.
-func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, deadLetters bool) {
+func (s *stuckAPI) queueFacts(q *observe.Queue, groupIDs idsByGroup) (f doctor.Queue, deadLetters bool) {
 	var def *topology.Queue
 	var settings queue.Settings
+	var jobs doctor.Jobs
 	s.defs.View(func(t *topology.Topology) {
 		if def = t.QueueByID(q.Queue); def != nil {
 			settings = t.Settings(def)
+			jobs = jobFacts(t, def, q, groupIDs)
 		}
 	})
 	if def == nil {
@@ -146,7 +149,7 @@ func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, deadLetters boo
 	}
 	f = doctor.Queue{
 		VHost: def.VHost, Name: def.Name, Paused: def.Paused, Copying: q.Copying, Parks: parks(&settings, q.Ledger),
-		Consumers: q.Consumers, Delayed: q.Delayed, Discarded: map[string]uint64{}, LostLetters: map[string]uint64{},
+		Consumers: q.Consumers, Delayed: q.Delayed, Discarded: map[string]uint64{}, LostLetters: map[string]uint64{}, Jobs: jobs,
 	}
 	f.Polling, f.Unread = pollingFacts(q, &settings), isUnread(def, q)
 	f.Parks = f.Parks || (f.Unread && isBounded(&settings))
@@ -189,6 +192,7 @@ func samplesOf(q *observe.Queue) []doctor.Sample {
 	fill("deliver_get", func(s *doctor.Sample) *uint64 { return &s.Delivered })
 	fill("redeliver", func(s *doctor.Sample) *uint64 { return &s.Redelivered })
 	fill("ack", func(s *doctor.Sample) *uint64 { return &s.Acked })
+	fill("get_empty", func(s *doctor.Sample) *uint64 { return &s.EmptyGets })
 	return samples
 }
 
@@ -211,11 +215,12 @@ func (c *Channel) rate(name string) float64 {
 	return v
 }
 
-// backlog is the state of a queue that holds messages or dead letters, or is being copied.
+// backlog is the state of a queue that holds messages, dead letters or deduplication IDs, or is being copied.
 type backlog struct {
 	queue                       queue.ID
 	ready, unacked, deadLetters uint64
 	consumed, copying           bool
+	jobs                        jobSymptoms
 }
 
 type backlogs []backlog
@@ -225,11 +230,11 @@ type backlogs []backlog
 func scanBacklogs(ctx context.Context, o Observer) backlogs {
 	var mu sync.Mutex // an engine may still call the function after ctx has ended
 	var list backlogs
-	o.Values(ctx, false, func(_ uint64, f *leader.Figures) float64 {
-		if f.Ready+f.Unacked+f.DeadLetters > 0 || f.Copying {
+	o.Values(ctx, false, func(group uint64, f *leader.Figures) float64 {
+		if f.Ready+f.Unacked+f.DeadLetters+f.DeduplicationIDs > 0 || f.Copying {
 			mu.Lock()
 			defer mu.Unlock()
-			list = append(list, backlog{f.Queue, f.Ready, f.Unacked, f.DeadLetters, f.Consumers > 0, f.Copying})
+			list = append(list, backlog{f.Queue, f.Ready, f.Unacked, f.DeadLetters, f.Consumers > 0, f.Copying, jobSymptomsOf(group, f)})
 		}
 		return 0
 	})

@@ -69,6 +69,7 @@ type record struct {
 	stats.History        // uses stats.QueueSchema
 	group         uint64 // the queue's last known group
 	polls         *polls
+	duplicates    *duplicates
 }
 
 // query is a request to the Run goroutine, which owns the samples.
@@ -274,11 +275,14 @@ func (r *Recorder) pollGroup(ctx context.Context, group uint64, e *leader.Engine
 }
 
 // beginGroup reads the values from which the histories of a newly led group's queues start. A queue that has not had any events under this
-// leader gets a baseline, which is much smaller than a record.
+// leader gets a baseline, which is much smaller than a record, unless it holds unique jobs.
 func (r *Recorder) beginGroup(ctx context.Context, group uint64, g led) (led, error) {
 	rows, idle := make(map[queue.ID][]uint64), make(map[queue.ID]baseline)
+	jobs := make(map[queue.ID]*duplicates)
 	_, err := g.engine.Values(ctx, false, func(f *leader.Figures) float64 {
-		if f.Events != (stats.Tally{}) {
+		if hasUniqueJobs(f) && f.Ready+f.Unacked > 0 {
+			rows[f.Queue], jobs[f.Queue] = f.Row(), jobs[f.Queue].note(f)
+		} else if f.Events != (stats.Tally{}) {
 			rows[f.Queue] = f.Row()
 		} else if b := (baseline{f.Published, f.DeadLetters}); b != (baseline{}) {
 			idle[f.Queue] = b
@@ -290,6 +294,7 @@ func (r *Recorder) beginGroup(ctx context.Context, group uint64, g led) (led, er
 	}
 	for id, row := range rows {
 		r.queues[id] = r.newRecord(group, g.since, row)
+		r.queues[id].duplicates = jobs[id]
 	}
 	g.idle = idle
 	return g, nil
@@ -315,7 +320,7 @@ func (r *Recorder) note(group uint64, g *led, f *leader.Figures, second int64, k
 		r.queues[f.Queue] = q
 	}
 	r.losses.note(group, f, second)
-	q.polls = q.polls.note(f, second)
+	q.polls, q.duplicates = q.polls.note(f, second), q.duplicates.note(f)
 	q.Add(second, f.Row(), keep)
 }
 

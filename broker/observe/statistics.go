@@ -17,6 +17,9 @@ type Queue struct {
 	Changed int64         // Unix time of the last known activity
 	Polling *Polling      `json:",omitempty"` // nil unless workers serve the queue with basic.get
 
+	// DuplicatesSinceRemoval counts the duplicates that a queue with unique jobs has dropped under this leader since a message last left it.
+	DuplicatesSinceRemoval uint64 `json:",omitempty"`
+
 	RecentLosses map[queue.Counter]uint64 // the messages lost within the LossWindow, while this node was the leader
 }
 
@@ -114,6 +117,7 @@ func (r *Recorder) addSamples(to *Queue, group uint64, e *leader.Engine, ranges 
 		q = r.newRecord(group, since, row)
 	}
 	to.Changed, to.Polling = q.Changed(), q.polls.at(r.second)
+	to.DuplicatesSinceRemoval = q.duplicates.sinceRemoval(&to.Figures)
 	to.Sampled = q.Figures(stats.QueueSchema, row, r.second, ranges)
 	to.Sampled.Now = nil // the current values are already in Figures
 }

@@ -77,6 +77,7 @@ func (f *Facts) outcomeFindings() (found, unproven []Finding) {
 			}
 		}
 	}
+	explainByUnackedLimits(found, queues)
 	return slices.DeleteFunc(found, func(x Finding) bool {
 		source := queueName{x.VHost, queues.get(x.VHost, x.Queue).DeadLettersOf}
 		return x.Kind == "dead_letters_accumulating" && reported[subject{source, "consumer_rejecting"}]

@@ -22,6 +22,7 @@ var (
 		"consumers_not_acknowledging":       {"consumer-timeout"},
 		"dead_letter_target_missing":        {"dead-letter-exchange", "dead-letter-routing-key"},
 		"redelivery_loop":                   {"delivery-limit", "delayed-retry-type"},
+		"unacked_limit_reached":             {"max-unacked"},
 		"unroutable_messages":               {"alternate-exchange"},
 		"no_consumers":                      {"message-ttl", "expires", "federation-upstream", "federation-upstream-set"},
 	}

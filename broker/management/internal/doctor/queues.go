@@ -33,6 +33,7 @@ const hungRemedy = "Check whether the consumers are hung or never acknowledge. C
 type Sample struct {
 	Ready, Unacked, DeadLetters              uint64
 	Published, Delivered, Redelivered, Acked uint64
+	EmptyGets                                uint64 `json:",omitempty"`
 }
 
 func (s Sample) length() uint64 { return s.Ready + s.Unacked }
@@ -51,6 +52,7 @@ type Queue struct {
 	Parks       bool // messages are meant to wait without a consumer, as in a delay queue or an offline MQTT session
 	Unread      bool // the queue is exclusive, and its owner does not read it
 	Polling     *Polling
+	Jobs        Jobs `json:",omitzero"`
 	// DeadLettersOf is set for a dead-letter queue that was never consumed from. It names the queue in which the oldest message has failed.
 	DeadLettersOf string
 
@@ -62,7 +64,7 @@ type Queue struct {
 
 // Troubled reports whether the queue has a finding. It does not depend on the queue's clients, so they need to be gathered only if it does.
 func (q *Queue) Troubled() bool {
-	return q.Copying || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(nil)) > 0
+	return q.Copying || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(nil)) > 0 || q.hoarded(0)
 }
 
 // increase returns how much a counter has grown in the given number of seconds. A counter that was reset has not grown.
@@ -161,7 +163,8 @@ func (q *Queue) unfinishedCopy() Finding {
 		"Clients cannot get the stream's end, stored offsets or publishing IDs until the copy is finished.")
 }
 
-// flowFindings returns the most specific reason for the queue's backlog, and reports dead letters that do not leave.
+// flowFindings returns the most specific reason for the queue's backlog. It also reports the settings of job queues that hold the queue
+// back, and dead letters that do not leave.
 func (q *Queue) flowFindings(known consumers) (found []Finding) {
 	if len(q.Samples) <= Window {
 		return nil
@@ -203,7 +206,7 @@ func (q *Queue) flowFindings(known consumers) (found []Finding) {
 		report("consumers_not_acknowledging", "has consumers that do not acknowledge", hungRemedy,
 			fmt.Sprintf("No message was acknowledged, rejected or requeued in the last %d s.", stalledFor))
 		stall(stalledFor)
-	case q.Consumers > 0 && !busy && now.Ready > q.Delayed && q.undelivered(stalledFor):
+	case q.Consumers > 0 && !busy && now.Ready > q.Delayed && q.undelivered(stalledFor) && !q.waitsForLimit():
 		report("deliveries_stalled", "does not deliver to its consumers",
 			"Check the consumers' filters, prefetch limits and credit, and whether the waiting messages belong to a busy message group.",
 			fmt.Sprintf("No message was delivered in the last %d s.", stalledFor))
@@ -212,9 +215,12 @@ func (q *Queue) flowFindings(known consumers) (found []Finding) {
 	case now.Ready == 0 && 2*notDue > now.Unacked: // most of the growth consists of tasks that are not due
 	case growing > 0 && now.Ready == 0:
 		report("queue_growing", "is growing", "Its consumers hold all its messages. Check that they acknowledge them, and give them a prefetch limit.")
+	case growing > 0 && q.limitUsedUp():
+		report("queue_growing", "is growing", "Raise the queue's max-unacked, make the jobs faster, or slow down the publishers. More consumers alone do not help.")
 	case growing > 0:
 		report("queue_growing", "is growing", "Add consumers, raise their prefetch limit or the queue's max-delivery-rate, or slow down the publishers.")
 	}
+	found = append(found, q.jobFindings(found, notDue, evidence)...)
 	if q.lettersStuck() {
 		found = append(found, q.finding("dead_letters_pending", "cannot pass on its dead letters",
 			"Check that the dead-letter exchange has a matching binding, and that the target queues have a leader and are not full.",
