@@ -40,7 +40,7 @@ func (m *Migration) describeDefinitions(imported file, after *topology.Topology)
 		if q.Durable && q.Type() == "classic" && !m.source.isWarren() {
 			m.Plan.add(Differs, object, "is replicated in Warren, and stores non-persistent messages on disk too; plan disk space for one copy per replica")
 		}
-		if s.Deduplication.Enabled() {
+		if s.Deduplication.Enabled() && !s.UniqueJobs { // moved jobs bring their IDs with them
 			m.Plan.add(Differs, object, forgetsIDs)
 		}
 		if strings.HasPrefix(q.Name, "federation: ") {

@@ -38,6 +38,8 @@ func TestMigration(t *testing.T) {
 		"stream":        aStreamIsCopiedAndResumedByOffset,
 		"mismatch":      droppedMessagesAreAMismatch,
 		"deduplication": aQueueThatDeduplicatesInWarrenIsMovedFromLevel4,
+		"plugin":        thePluginsQueuesGetTheScopeQueued,
+		"no scope":      aQueueThatCannotGetTheScopeIsNamed,
 		"refusal":       aRefusedMessageCausesNoDuplicates,
 		"delay queue":   aDelayQueueCompletes,
 		"reconcile":     thePlanIsReconciledWithTheResult,

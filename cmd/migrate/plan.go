@@ -90,7 +90,12 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 		}
 	}
 	selected, imported := m.selectDefinitions(), file{}
+	pluginQueues, err := m.pluginQueues(ctx, selected)
+	if err != nil {
+		return err
+	}
 	if !m.cfg.SkipDefinitions {
+		m.addQueuedScope(pluginQueues)
 		if err := m.recoverTypes(ctx, selected); err != nil {
 			return err
 		}
@@ -108,6 +113,7 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 	m.Plan.addNotes(Differs, "skipped: ", report.Skipped, report.SkippedCount)
 	m.Plan.addNotes(Differs, "", report.Warnings, report.WarningCount)
 	m.describeDefinitions(imported, after)
+	m.describePluginQueues(pluginQueues, after)
 	m.describeRouting(selected)
 	if err := m.describeClients(ctx); err != nil || m.cfg.SkipMessages {
 		return err
