@@ -336,6 +336,7 @@ type windowMapper struct {
 	definitions core.Definitions
 	queue       *topology.Queue
 	unmatched   int // number of message IDs whose window does not exist in this cluster
+	replaced    int // number of message IDs whose queue has unique jobs instead of a window in this cluster
 }
 
 // partOf converts a backed-up window for this cluster. It returns the zero value if the cluster has no matching window.
@@ -343,14 +344,18 @@ func (m *windowMapper) partOf(w *backup.Window) queue.WindowPart {
 	if w.ExchangeSerial != 0 && w.Exchange == "" { // skip the window of an exchange that had already stopped deduplicating when the backup was taken
 		return queue.WindowPart{}
 	}
-	part := queue.WindowPart{Entries: w.Entries}
+	part, uniqueJobs := queue.WindowPart{Entries: w.Entries}, false
 	m.definitions.View(func(t *topology.Topology) {
 		if w.Exchange == "" {
-			part.Settings = t.Deduplication(m.queue)
+			part.Settings, uniqueJobs = t.Deduplication(m.queue), t.Settings(m.queue).UniqueJobs
 		} else if x := t.Exchange(m.queue.VHost, w.Exchange); x != nil {
 			part.Exchange, part.Settings = x.Serial, x.Deduplication()
 		}
 	})
+	if uniqueJobs {
+		m.replaced += len(w.Entries) / queue.WindowEntryBytes
+		return queue.WindowPart{}
+	}
 	if !part.Settings.Enabled() || part.Settings.Header != w.Header {
 		m.unmatched += len(w.Entries) / queue.WindowEntryBytes
 		return queue.WindowPart{}
@@ -359,9 +364,14 @@ func (m *windowMapper) partOf(w *backup.Window) queue.WindowPart {
 }
 
 func (m *windowMapper) warning() string {
-	if m.unmatched == 0 {
-		return ""
+	var warnings []string
+	if m.unmatched > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d deduplication ID(s) were not restored, "+
+			"because their queue or exchange does not deduplicate by the same header in this cluster", m.unmatched))
 	}
-	return fmt.Sprintf("%d deduplication ID(s) were not restored, "+
-		"because their queue or exchange does not deduplicate by the same header in this cluster", m.unmatched)
+	if m.replaced > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d ID(s) of the queue's deduplication window were not restored, "+
+			"because its deduplication-scope is queued in this cluster, so only the restored messages hold IDs", m.replaced))
+	}
+	return strings.Join(warnings, "; ")
 }

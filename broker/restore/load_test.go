@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 const (
@@ -95,5 +97,29 @@ func TestDroppedOffsetsAreReported(t *testing.T) {
 	have := leader.RestoreStatus{Backup: testBackup, Complete: true, DroppedOffsets: 2}
 	if reason := statusOf(have, testBackup, Queue{NextSeq: 1, Messages: 1}).Reason; !strings.Contains(reason, "2 stored consumer offset(s) were not restored") {
 		t.Errorf("the warning is %q", reason)
+	}
+}
+
+// fixedDefinitions serves one topology. Its other methods panic.
+type fixedDefinitions struct {
+	core.Definitions
+	topology *topology.Topology
+}
+
+func (d fixedDefinitions) View(read func(*topology.Topology)) { read(d.topology) }
+
+func TestAWindowIsNotRestoredIntoAQueueWithUniqueJobs(t *testing.T) {
+	saved := &backup.Window{Entries: make([]byte, 3*queue.WindowEntryBytes)}
+	for scope, warning := range map[string]string{"window": "", "queued": "3 ID(s) of the queue's deduplication window were not restored"} {
+		top := topology.New()
+		arguments := topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": scope}
+		if _, err := top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true, Arguments: arguments}}); err != nil {
+			t.Fatal(err)
+		}
+		m := windowMapper{definitions: fixedDefinitions{topology: top}, queue: top.Queue("/", "q")}
+		kept := len(m.partOf(saved).Entries) > 0
+		if got := m.warning(); kept != (warning == "") || kept != (got == "") || !strings.HasPrefix(got, warning) {
+			t.Errorf("scope %s: kept is %v, and the warning is %q, want %q", scope, kept, got, warning)
+		}
 	}
 }

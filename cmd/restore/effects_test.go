@@ -48,6 +48,8 @@ func TestRestoreReportsAConflictIfDefinitionsWouldAffectExistingQueues(t *testin
 	const (
 		bound  = `,"bindings":[{"source":"x","destination":"other"}]`
 		random = `,"exchanges":[{"name":"x","type":"x-random"}]`
+		window = `"queues":[{"name":"other","arguments":{"x-message-deduplication":true}}]`
+		unique = `"queues":[{"name":"other","arguments":{"x-message-deduplication":true,"x-deduplication-scope":"queued"}}]`
 	)
 	short := policyOf("b", `"max-length":5`)
 	for _, c := range []struct{ name, saved, live, conflict string }{
@@ -58,6 +60,12 @@ func TestRestoreReportsAConflictIfDefinitionsWouldAffectExistingQueues(t *testin
 		{"a policy that displaces another", policyOf("a", `"ha-mode":"all"`), other + short, "removes max-length"},
 		{"a policy behind another", `,"policies":[{"name":"a","definition":{"expires":1}},{"name":"b","definition":{"expires":2}}]`, other, "expires to 1"},
 		{"an operator policy", `,"parameters":[{"name":"o","component":"operator_policy","value":{"definition":{"message-ttl":1}}}]`, other, "message-ttl"},
+		{"a limit on unacknowledged messages", policyOf("a", `"max-unacked":2`), other, "sets max-unacked to 2"},
+		{"a fair key", policyOf("a", `"fair-key":"routing-key"`), other, "sets fair-key to routing-key"},
+		{"a deduplication scope", policyOf("a", `"deduplication-scope":"queued"`), window, "sets deduplication-scope to queued"},
+		{"a scope without deduplication", policyOf("a", `"deduplication-scope":"queued"`), other, ""},
+		{"a shorter window", policyOf("a", `"cache-ttl":5`), window, "sets deduplication to"},
+		{"a window that unique jobs ignore", policyOf("a", `"cache-ttl":5`), unique, ""},
 		{"an exchange policy", policyOf("a", `"alternate-exchange":"y"`), other + bound, `exchange "x"`},
 		{"federation", policyOf("a", `"federation-upstream":"u"`), other, "federation-upstream"},
 		{"an upstream set", `,"parameters":[{"name":"s","component":"federation-upstream-set"}]`, other + policyOf("a", `"federation-upstream-set":"s"`), "federate"},

@@ -110,6 +110,9 @@ func (m *model) effects(n restore.Name) map[string]string {
 	dormant := source == policy.Argument && m.objects[n].fields["legacy_arguments"] == true
 	if (on || (byType && source == "")) && !dormant && (!n.Exchange || byArgument || byType) {
 		effects["deduplication"] = fmt.Sprintf("%+v", policy.DeduplicationWindow(arguments, user, operator))
+		if !n.Exchange && m.settings(n).UniqueJobs { // the queue has no window, so cache-ttl and cache-size change nothing
+			effects["deduplication"] = "unique jobs"
+		}
 	}
 	if !n.Exchange {
 		for _, e := range policy.Explain(arguments, user, operator) {

@@ -1,13 +1,17 @@
 package definitions
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // copiesBroker reports whether the file holds what a broker has stored, as opposed to what a person has written. A stored value must keep
@@ -65,14 +69,57 @@ func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool
 		if q == nil {
 			return
 		}
-		if d := t.Deduplication(q); t.AwaitsOptIn(q) {
+		s := t.Settings(q)
+		id := cmp.Or(s.Deduplication.Header, queue.DeduplicationHeader) + " or message_id"
+		switch {
+		case t.AwaitsOptIn(q):
 			warning = "x-message-deduplication has no effect until a policy sets message-deduplication to true, because the queue was declared below cluster level 3"
-		} else if d.Enabled() && created {
-			warning = fmt.Sprintf("it drops a message whose x-deduplication-header or message_id it has stored in the last %v, even if that message was acknowledged",
-				time.Duration(d.TTL)*time.Millisecond)
+		case !s.Deduplication.Enabled() || !created:
+		case s.UniqueJobs:
+			warning = "it drops a message while it holds another one with the same " + id
+		default:
+			warning = fmt.Sprintf("it drops a message whose %s it has stored in the last %v, even if that message was acknowledged",
+				id, time.Duration(s.Deduplication.TTL)*time.Millisecond)
+			if i.file.fromRabbitMQ() && !s.Stream {
+				warning += `; to free an ID when its message leaves, as RabbitMQ's plugin does, set "deduplication-scope" to "queued" in its policy`
+				if needed := setting.DeduplicationScope.Level; t.Level() < needed {
+					warning += fmt.Sprintf(", which needs cluster level %d", needed)
+				}
+			}
 		}
 	})
 	if warning != "" {
 		i.warn(e, warning)
 	}
+}
+
+// warnOfJobs warns of arguments for job queues that have no effect because of the cluster level or another setting. A client's declaration
+// would be refused, but an import must keep the queue. prepareArguments reports invalid values and unsupported queue types.
+func (i *importer) warnOfJobs(e entry, vhost, name string) {
+	var warnings []string
+	i.cfg.Topology.View(func(t *topology.Topology) {
+		q := t.LiveQueue(vhost, name)
+		if q == nil {
+			return
+		}
+		user, operator := t.QueuePolicies(q)
+		in := setting.Of(q.Arguments, definitionOf(user), definitionOf(operator))
+		for _, s := range setting.Jobs {
+			switch v := q.Arguments[s.Name()]; {
+			case v == nil || !s.Values.Valid(v) || s.Queues&in.Type == 0:
+			case t.Level() < s.Level:
+				warnings = append(warnings, fmt.Sprintf("argument %s has no effect until the cluster reaches level %d; upgrade all nodes", s.Name(), s.Level))
+			case in.Resolve(s).Ignored != "":
+				warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s", s.Name(), in.Resolve(s).Ignored))
+			}
+		}
+	})
+	i.warn(e, warnings...)
+}
+
+func definitionOf(p *policy.Policy) map[string]any {
+	if p == nil {
+		return nil
+	}
+	return p.Definition
 }

@@ -1,8 +1,11 @@
 package definitions
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -64,5 +67,71 @@ func TestImportKeepsAQueueWithArgumentsThatRabbitMQDoesNotValidate(t *testing.T)
 			t.Errorf("%s = %s: the arguments are %#v", c.name, c.value, q.Arguments)
 		}
 		wantNotes(t, report.Warnings, c.warning)
+	}
+}
+
+// importQueue imports one queue at a cluster level, and returns the warnings. start holds the file's other fields.
+func importQueue(t *testing.T, at uint64, start, arguments string) []ImportNote {
+	t.Helper()
+	s := &store{top: topology.New()}
+	s.top.SetLevel(at)
+	report, err := Import(t.Context(), config(s, "/"), []byte(`{`+start+`"queues":[{"name":"q","arguments":{`+arguments+`}}]}`))
+	if err != nil || s.top.Queue("/", "q") == nil {
+		t.Fatalf("%s: the queue was not imported: %v %v", arguments, err, report.Failed)
+	}
+	return report.Warnings
+}
+
+func TestImportDescribesHowAQueueDeduplicates(t *testing.T) {
+	const (
+		on       = `"x-message-deduplication":true`
+		rabbitMQ = `"rabbit_version":"4.2.0",`
+		window   = "in the last 1h0m0s, even if that message was acknowledged"
+	)
+	for _, c := range []struct {
+		at                    uint64
+		start, arguments, end string
+	}{
+		{level.Known, "", on, window},
+		{level.Known, rabbitMQ + `"product_name":"Warren",`, on, window},
+		{level.Known, rabbitMQ, on + `,"x-queue-type":"stream"`, window},
+		{level.Known, rabbitMQ, on, `set "deduplication-scope" to "queued" in its policy`},
+		{level.Fifth, rabbitMQ, on, "in its policy, which needs cluster level 6"},
+		{level.Known, rabbitMQ, on + `,"x-deduplication-scope":"queued","x-deduplication-header":"job"`, "holds another one with the same job or message_id"},
+	} {
+		if notes := importQueue(t, c.at, c.start, c.arguments); len(notes) != 1 || !strings.HasSuffix(notes[0].Reason, c.end) {
+			t.Errorf("%+v: got %q", c, notes)
+		}
+	}
+}
+
+func TestImportWarnsOfJobArgumentsThatHaveNoEffect(t *testing.T) {
+	const scope, fair = `"x-deduplication-scope":"queued"`, `"x-fair-key":"routing-key"`
+	policy := func(definition string) string {
+		return `"policies":[{"name":"p","pattern":"","apply-to":"queues","definition":{` + definition + `}}],`
+	}
+	for _, c := range []struct {
+		at               uint64
+		start, arguments string
+		want             []string
+	}{
+		{level.Known, "", fair + `,"x-max-unacked":3`, nil},
+		{level.Known, "", scope, []string{"x-deduplication-scope has no effect: message-deduplication is not turned on"}},
+		{level.Known, policy(`"message-deduplication":true`), scope, []string{"while it holds another one"}},
+		{level.Known, "", fair + `,"x-group-key":"routing-key"`, []string{"x-fair-key has no effect: the queue has a group-key"}},
+		{level.Known, policy(`"group-key":"routing-key"`), fair, []string{"x-fair-key has no effect: the queue has a group-key"}},
+		{level.Known, "", `"x-max-unacked":0`, []string{"x-max-unacked has no effect: 0 is not"}},
+		{level.Known, "", `"x-queue-type":"stream","x-max-unacked":3`, []string{"x-max-unacked has no effect: 3 is not supported"}},
+		{level.Fifth, "", fair + `,"x-max-unacked":3`, []string{"x-max-unacked has no effect until the cluster reaches level 6", "x-fair-key has no effect until"}},
+	} {
+		notes := importQueue(t, c.at, c.start, c.arguments)
+		if len(notes) != len(c.want) {
+			t.Errorf("%+v: got %q", c, notes)
+		}
+		for _, text := range c.want {
+			if !slices.ContainsFunc(notes, func(n ImportNote) bool { return strings.Contains(n.Reason, text) }) {
+				t.Errorf("%+v: got %q", c, notes)
+			}
+		}
 	}
 }

@@ -93,6 +93,11 @@ func parseDefinitions(file []byte) (definitionsFile, error) {
 	return d, nil
 }
 
+// fromRabbitMQ reports whether RabbitMQ has exported the file. Warren's exports have RabbitMQ's version fields too.
+func (d definitionsFile) fromRabbitMQ() bool {
+	return d.String("product_name") != "Warren" && (d.Object["rabbit_version"] != nil || d.Object["rabbitmq_version"] != nil)
+}
+
 // list returns the entries of a category. A missing category, null and {} are treated as empty lists.
 func (d definitionsFile) list(category string) (list []any, ok bool) {
 	switch v := d.Object[category].(type) {

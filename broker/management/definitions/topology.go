@@ -201,6 +201,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		return err
 	}
 	i.warnOfRetries(e, &q)
+	i.warnOfJobs(e, vhost, name)
 	if old != nil {
 		i.warnOfDifference(e, topology.CheckQueueEquivalent(old, &q))
 		i.warnOfDeduplication(e, vhost, name, false)
