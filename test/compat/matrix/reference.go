@@ -124,6 +124,7 @@ Most arguments can also be set by a policy, without the ` + "`x-`" + ` prefix (K
 | x-single-active-consumer | Delivers to one consumer at a time (E23) |
 | x-message-deduplication, x-cache-ttl, x-cache-size | Drops resent messages. See [Deduplication](../use/deduplication.md) |
 | x-group-key | Delivers the messages of each key in order, to one consumer at a time. See [Message groups](../use/message-groups.md) |
+| x-deduplication-scope, x-max-unacked, x-fair-key | See [Job queues](../use/job-queues.md) |
 | x-delivery-limit | Maximum number of failed deliveries, which are the requeues that count toward this limit. A message that exceeds it is dropped or dead-lettered (E30). See [Retries](../use/retries.md) |
 | x-delayed-retry-type | Which requeued messages are delayed before redelivery: all, failed or returned (E32) |
 | x-delayed-retry-min, x-delayed-retry-max | The minimum and maximum delay, in milliseconds. The delay is the minimum multiplied by the number of failed deliveries (E32) |
