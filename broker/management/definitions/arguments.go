@@ -9,7 +9,6 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
-	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/setting"
 )
@@ -70,7 +69,7 @@ func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool
 			return
 		}
 		s := t.Settings(q)
-		id := cmp.Or(s.Deduplication.Header, queue.DeduplicationHeader) + " or message_id"
+		id := cmp.Or(s.Deduplication.Header, setting.DeduplicationHeader.Name()) + " or message_id"
 		switch {
 		case t.AwaitsOptIn(q):
 			warning = "x-message-deduplication has no effect until a policy sets message-deduplication to true, because the queue was declared below cluster level 3"

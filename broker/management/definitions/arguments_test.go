@@ -86,7 +86,7 @@ func TestImportDescribesHowAQueueDeduplicates(t *testing.T) {
 	const (
 		on       = `"x-message-deduplication":true`
 		rabbitMQ = `"rabbit_version":"4.2.0",`
-		window   = "in the last 1h0m0s, even if that message was acknowledged"
+		window   = "x-deduplication-header or message_id it has stored in the last 1h0m0s, even if that message was acknowledged"
 	)
 	for _, c := range []struct {
 		at                    uint64
