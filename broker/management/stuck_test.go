@@ -116,7 +116,10 @@ func TestReportOfStuckClientsIsLimitedInSize(t *testing.T) {
 		w.clients = append(w.clients, Connection{Name: fmt.Sprintf("c%03d", i), State: "blocked"})
 	}
 	all := w.clients
-	w.clients = all[:maxStuck]
+	w.clients = nil
+	w.do("GET /api/warren/stuck")
+	fixed := w.told // mostly the definitions of types
+	w.clients, w.told = all[:maxStuck], 0
 	w.do("GET /api/warren/stuck")
 	needed := w.told
 	w.clients, w.told = all, 0
@@ -124,7 +127,7 @@ func TestReportOfStuckClientsIsLimitedInSize(t *testing.T) {
 	if n := strings.Count(got, `"state":"blocked"`); code != http.StatusOK || n != maxStuck || !strings.HasPrefix(listsOf(got), `{"blocked":[{"name":"c000"`) {
 		t.Errorf("%d with %d: %.200s", code, n, got)
 	}
-	if w.told > needed+maxStuck {
+	if perClient := (w.told - fixed) / (3 * maxStuck); perClient > 60 || w.told > needed+maxStuck {
 		t.Errorf("nodes sent %d bytes, but only %d with %d clients", w.told, needed, maxStuck)
 	}
 }
