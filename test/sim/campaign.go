@@ -201,6 +201,9 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	if seams := history.MeasureSeams(events); seams.Rounds > 0 {
 		summary += fmt.Sprintf(" on %d nodes, %s", len(c.Machines), seams)
 	}
+	if jobs := history.MeasureJobs(events); jobs.Stored > 0 {
+		summary += fmt.Sprintf(", jobs: %+v", jobs)
+	}
 	if streams := history.MeasureStreams(events); streams.Reads > 0 {
 		summary += fmt.Sprintf(", streams: %s", streams)
 	}

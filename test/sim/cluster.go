@@ -56,6 +56,7 @@ type Cluster struct {
 
 	diskWasFull atomic.Bool       // whether any machine's disk has been full
 	moves       history.MoveStats // set when a campaign ends
+	jobBackup   []byte            // see workload.JobRound
 
 	protocols          []string      // enabled protocols, using the names in test/chaos/workload; AMQP is always enabled
 	serveHTTP          bool          // if true, the nodes serve the HTTP API

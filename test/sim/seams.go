@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,8 +28,19 @@ type SeamOptions struct {
 }
 
 // SeamCampaign runs one round of the feature interaction ("seam") workload, with faults generated from seed. It must be called in a
-// synctest bubble. Every eighth seed uses five nodes.
+// synctest bubble. Every eighth seed uses five nodes. The job queues run too, and one of their backups is restored afterward.
 func SeamCampaign(tb testing.TB, seed uint64, o SeamOptions, trace bool) (history.MoveStats, TieringStats) {
+	c := runSeamCluster(tb, seed, o, trace)
+	if c.jobBackup != nil {
+		if err := checkRestoredJobs(tb, seed, c.jobBackup); err != nil {
+			tb.Errorf("seed %d fails after a restore: %v", seed, err)
+		}
+	}
+	return c.moves, c.objects.Stats()
+}
+
+// runSeamCluster returns the closed cluster.
+func runSeamCluster(tb testing.TB, seed uint64, o SeamOptions, trace bool) *Cluster {
 	machines := 3
 	if seed%8 == 0 {
 		machines = 5
@@ -66,10 +78,10 @@ func SeamCampaign(tb testing.TB, seed uint64, o SeamOptions, trace bool) (histor
 		tb.Fatal(err)
 	}
 	c.runCampaign(seed, episodes, trace)
-	return c.moves, c.objects.Stats()
+	return c
 }
 
-// startSeams starts a round of the feature interaction ("seam") workload, if the campaign includes that workload.
+// startSeams starts a round of the feature interaction ("seam") workload and the job queues, if the campaign includes that workload.
 func (k *campaign) startSeams(ctx context.Context) (audit func()) {
 	if !slices.Contains(k.c.protocols, workload.Seams) {
 		return func() {}
@@ -79,8 +91,20 @@ func (k *campaign) startSeams(ctx context.Context) (audit func()) {
 		k.c.failure("%v", err)
 		return func() {}
 	}
+	jobs, err := k.clients.StartJobRound(ctx)
+	if err != nil {
+		k.c.failure("%v", err)
+	}
 	time.Sleep(seamWarmUp)
 	return func() {
+		var audits sync.WaitGroup
+		defer audits.Wait()
+		if jobs != nil {
+			audits.Go(func() {
+				jobs.Audit(ctx)
+				k.c.jobBackup = jobs.Backup
+			})
+		}
 		if err := round.Audit(ctx); err != nil {
 			k.c.failure("%v", err)
 		}

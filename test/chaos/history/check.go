@@ -55,16 +55,22 @@ const (
 	// ExpiredEarly means that a message was dead-lettered before its TTL had passed.
 	ExpiredEarly Kind = "expired-early"
 	// StoredTwice means that a queue or stream stored two sends of one message, or the outputs of two transactions for one input. Each send
-	// to a deduplicating queue has its own header, which distinguishes a second copy from a redelivery.
+	// to a deduplicating queue has its own header, which distinguishes a second copy from a redelivery. It also covers two unique jobs
+	// with one ID.
 	StoredTwice Kind = "stored-twice"
 	// HalfCommit means that a transaction reached only some of its queues or streams.
 	HalfCommit Kind = "half-commit"
 	// WrongCommitResult means that a transaction got commit-ok and had no effect, or had an effect after a rollback or a refusal.
 	WrongCommitResult Kind = "wrong-commit-result"
-	// KeyReordered means that a message overtook an earlier one with the same group key. See checkKeyOrder.
+	// KeyReordered means that a message overtook an earlier one with the same group key or fair key. See checkKeyOrder and
+	// jobQueue.checkOrder.
 	KeyReordered Kind = "key-reordered"
 	// KeyShared means that two consumers held messages of one group key at the same time. See checkKeyOwners.
 	KeyShared Kind = "key-shared"
+	// KeyStarved means that a job waited behind the backlog of another key in a fair queue. See jobQueue.checkTurns.
+	KeyStarved Kind = "key-starved"
+	// TooManyUnacked means that workers held more deliveries at once than x-max-unacked allows. See jobQueue.checkUnacked.
+	TooManyUnacked Kind = "too-many-unacked"
 	// DeliveredEarly means that a scheduled message arrived before its time. After a successful reschedule, the new time counts.
 	DeliveredEarly Kind = "delivered-early"
 	// DeliveredLate means that a scheduled message was more than Rules.Lateness late although the cluster was healthy. Real processes get a
@@ -139,7 +145,8 @@ func Check(events []Event) []Violation {
 		checkStoredOnce(events), checkTransactions(events, final), checkKeyOrder(events, final), checkKeyOwners(events, final),
 		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
 		checkStreamWorkload(events, final), checkFlows(events, final), checkRecoveryTimes(events), checkVerdicts(events), checkProgress(events),
-		checkSeams(events), checkSeamCoverage(events), checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
+		checkSeams(events), checkSeamCoverage(events), checkJobs(events),
+		checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })
 	return found

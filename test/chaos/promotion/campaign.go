@@ -26,7 +26,7 @@ const (
 type Campaign struct {
 	Primary, Standby *Site // a promotion swaps them
 	Random           *rand.Rand
-	PublishPeriod    time.Duration // between the messages of each of the two publishers
+	PublishPeriod    time.Duration // between the messages of each of the three publishers
 	Began            time.Time     // the origin of the times in failure messages
 	Tiered           bool          // streams offload all their segments; both clusters need an object store
 	Logf             func(format string, args ...any)
@@ -197,7 +197,9 @@ func (c *Campaign) verify(ctx context.Context, p promoted) error {
 		}
 		c.h.stats.Ledgers++
 	}
+	jobIDs := c.h.latestJobIDs(c.t.jobs.Name)
 	c.h.carryOver(p, time.Now())
+	c.probeJobs(ctx, jobIDs)
 	c.contents = p.contents
 	c.Logf("checked %s: %+v", c.Primary.Name, c.h.stats)
 	return c.violations(fmt.Sprintf("after the promotion of %s (forced: %t)", c.Primary.Name, p.forced))

@@ -103,7 +103,7 @@ func TestTheHistoryContinuesWithThePromotedMessages(t *testing.T) {
 }
 
 func TestACampaignThatCheckedNothingIsNotCovered(t *testing.T) {
-	s := Stats{Forced: 1, Present: 1, Gone: 1, Ordered: 1, Tokens: 1, Lags: 1, Ledgers: 1, Moves: 1}
+	s := Stats{Forced: 1, Present: 1, Gone: 1, Ordered: 1, Tokens: 1, Lags: 1, Ledgers: 1, Moves: 1, TakenIDs: 1, FreeIDs: 1}
 	if s.Covered() == nil {
 		t.Error("a forced promotion without a checked flag counts as covered")
 	}

@@ -24,7 +24,8 @@ const (
 // clients are the workload of one cycle. They use only the cluster that was the primary when they started.
 //
 // Publishers use a random topology of the seam workload, including scheduled messages, a stream and an offline MQTT session. Other
-// clients move tokens through four queues: by acknowledging after a confirm, in transactions, and by dead-lettering.
+// clients move tokens through four queues: by acknowledging after a confirm, in transactions, and by dead-lettering. One queue has unique
+// jobs, x-max-unacked and x-fair-key.
 type clients struct {
 	site    *Site
 	t       *topology
@@ -38,6 +39,7 @@ type clients struct {
 func (c *clients) start(ctx context.Context) {
 	c.connect(ctx, func(ch *amqp.Channel, rng *rand.Rand) error { return c.publishTo(ctx, ch, rng, c.t.tokens[:1]) })
 	c.connect(ctx, func(ch *amqp.Channel, rng *rand.Rand) error { return c.publishTo(ctx, ch, rng, c.t.seams) })
+	c.connect(ctx, func(ch *amqp.Channel, rng *rand.Rand) error { return c.publishTo(ctx, ch, rng, []*queue{c.t.jobs}) })
 	for _, q := range c.t.all() {
 		if q.action != noConsumer {
 			c.connect(ctx, func(ch *amqp.Channel, rng *rand.Rand) error { return c.consume(ctx, ch, rng, q) })
@@ -90,6 +92,9 @@ func (c *clients) publishTo(ctx context.Context, ch *amqp.Channel, rng *rand.Ran
 			p.Priority = uint8(1 + rng.IntN(5))
 		}
 		m := message{queue: q.brokerName(), lossy: q.lossy, stream: q.Stream}
+		if q == c.t.jobs {
+			m.drawJobID(rng)
+		}
 		if q.next == nil && (q.Kind == "classic" || q.Kind == "quorum") && rng.IntN(4) == 0 {
 			m.delayed, m.unordered = true, true
 			p.Headers["x-deliver-at"] = time.Now().UnixMilli() + 100 + rng.Int64N(8000)
@@ -117,7 +122,7 @@ func (c *clients) publishConfirmed(ctx context.Context, ch *amqp.Channel, to *qu
 }
 
 func carrying(m *message, p amqp.Publishing) amqp.Publishing {
-	p.Body, p.MessageId, p.DeliveryMode = []byte(m.id), m.id, amqp.Persistent
+	p.Body, p.MessageId, p.DeliveryMode = []byte(m.id), m.messageID(), amqp.Persistent
 	return p
 }
 

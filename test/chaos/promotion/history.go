@@ -1,6 +1,7 @@
 package promotion
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ type message struct {
 	delayed   bool
 	lossy     bool // the settings of its queue or of a dead-letter target may discard it
 	stream    bool
+	sharedID  string // if set, a message ID that other messages have too
 
 	sent, confirmed time.Time
 	settling        time.Time // when a client first sent an acknowledgement, which may or may not have been committed
@@ -24,6 +26,8 @@ type message struct {
 	flagged         bool      // a forced promotion found it in its queue, so that it must arrive as redelivered
 	carried         bool      // it was published before the last promotion
 }
+
+func (m *message) messageID() string { return cmp.Or(m.sharedID, m.id) }
 
 // history is what the clients know. Its methods may be called concurrently.
 type history struct {
@@ -55,6 +59,7 @@ type Stats struct {
 	Duplicates          int // repeated deliveries, which had to be flagged
 	GivenUp             int // promotions without a recovery point
 	Moves               int // completed moves of queues between groups
+	TakenIDs, FreeIDs   int // publishes of unique jobs that a promoted cluster had to drop, and had to store
 }
 
 // Add adds the counts of other.
@@ -64,12 +69,13 @@ func (s *Stats) Add(other Stats) {
 		s.Ordered + other.Ordered, s.Tokens + other.Tokens, s.Unreplicated + other.Unreplicated, s.Flags + other.Flags,
 		s.Lags + other.Lags, s.Ledgers + other.Ledgers, s.FailBacks + other.FailBacks, s.Accounted + other.Accounted,
 		s.Rescued + other.Rescued, s.Duplicates + other.Duplicates, s.GivenUp + other.GivenUp, s.Moves + other.Moves,
+		s.TakenIDs + other.TakenIDs, s.FreeIDs + other.FreeIDs,
 	}
 }
 
 // Covered returns an error if a check had nothing to check.
 func (s Stats) Covered() error {
-	if min(s.Forced+s.Switchovers, s.Present, s.Gone, s.Ordered, s.Tokens, s.Lags, s.Ledgers, s.Moves) == 0 || (s.Forced > 0 && s.Flags == 0) {
+	if min(s.Forced+s.Switchovers, s.Present, s.Gone, s.Ordered, s.Tokens, s.Lags, s.Ledgers, s.Moves, s.TakenIDs, s.FreeIDs) == 0 || (s.Forced > 0 && s.Flags == 0) {
 		return fmt.Errorf("a check had nothing to check: %+v", s)
 	}
 	return nil
@@ -94,6 +100,7 @@ func (h *history) locked(f func()) {
 //   - two-primaries: In a switchover, the old primary admitted a client or confirmed a new message after the new primary had admitted a
 //     client.
 //   - wrong-ledger: A ledger of the new primary does not add up.
+//   - wrong-job-ids: The new primary stored a unique job whose ID was taken, or dropped one whose ID was free.
 //
 // An Outage has these too:
 //   - lost, unflagged: After the fail-back, a message is missing that was confirmed at any time, or a duplicate arrives without the flag.

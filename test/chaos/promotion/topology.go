@@ -51,10 +51,12 @@ type topology struct {
 	vhost  string
 	seams  []*queue // random features, from the seam workload
 	tokens []*queue // the path of the tokens; consecutive queues are declared through different nodes
+	jobs   *queue   // see jobArguments
 }
 
 func drawTopology(rng *rand.Rand, vhost string) *topology {
 	t, byName := &topology{vhost: vhost}, map[string]*queue{}
+	t.jobs = &queue{SeamQueue: workload.SeamQueue{Name: "jobs", Kind: "classic"}, action: accept}
 	for _, drawn := range workload.DrawSeamQueues(rng) {
 		if drawn.MirrorOf != "" || drawn.AtMostOnce {
 			continue
@@ -81,7 +83,7 @@ func drawTopology(rng *rand.Rand, vhost string) *topology {
 	return t
 }
 
-func (t *topology) all() []*queue { return slices.Concat(t.tokens, t.seams) }
+func (t *topology) all() []*queue { return slices.Concat(t.tokens, t.seams, []*queue{t.jobs}) }
 
 func (t *topology) String() (text string) {
 	for _, q := range t.all() {
@@ -91,14 +93,19 @@ func (t *topology) String() (text string) {
 	return text
 }
 
+// addVHost creates a virtual host and a user of the same name.
+func (s *Site) addVHost(ctx context.Context, vhost string) error {
+	if err := s.Insist(ctx, http.MethodPut, "/api/vhosts/"+vhost, struct{}{}); err != nil {
+		return err
+	}
+	if err := s.Insist(ctx, http.MethodPut, "/api/users/"+vhost, map[string]string{"password": "guest", "tags": ""}); err != nil {
+		return err
+	}
+	return errors.Join(s.Permit(ctx, vhost, vhost), s.Permit(ctx, vhost, "guest"))
+}
+
 func (t *topology) create(ctx context.Context, s *Site) error {
-	if err := s.Insist(ctx, http.MethodPut, "/api/vhosts/"+t.vhost, struct{}{}); err != nil {
-		return err
-	}
-	if err := s.Insist(ctx, http.MethodPut, "/api/users/"+t.vhost, map[string]string{"password": "guest", "tags": ""}); err != nil {
-		return err
-	}
-	if err := errors.Join(s.Permit(ctx, t.vhost, t.vhost), s.Permit(ctx, t.vhost, "guest")); err != nil {
+	if err := s.addVHost(ctx, t.vhost); err != nil {
 		return err
 	}
 	for i, q := range t.all() {
@@ -116,7 +123,9 @@ func (t *topology) declare(ctx context.Context, s *Site, node int, q *queue) err
 		return t.subscribe(ctx, s, node, q)
 	}
 	args := amqp.Table{"x-queue-type": q.Kind}
-	if q.ByPolicy {
+	if q == t.jobs {
+		maps.Copy(args, jobArguments())
+	} else if q.ByPolicy {
 		policy := map[string]any{"pattern": "^" + q.Name + "$", "apply-to": "queues", "definition": q.Definition("")}
 		if err := s.JSON(ctx, node, http.MethodPut, "/api/policies/"+t.vhost+"/"+q.Name, policy, nil); err != nil {
 			return err
