@@ -29,6 +29,8 @@ const (
 	jobBacklog      = 20 // the jobs that wait under the busy key; a queue that ignored keys would serve them all before a quiet key
 	jobWorkers      = 3  // per queue, and more than its limit
 	jobBackupPeriod = 4 * time.Second
+	// jobCalm is how long the clients go on after the last recovery. The periods between faults are often too short to show a starved key.
+	jobCalm = 2 * time.Second
 )
 
 // jobQueue is a fair queue with x-max-unacked.
@@ -132,6 +134,7 @@ func isCompleteBackup(file []byte) bool {
 
 // Audit stops the clients, consumes all jobs, and records each queue's message counters.
 func (r *JobRound) Audit(ctx context.Context) {
+	sleep(ctx, jobCalm)
 	r.stop()
 	r.running.Wait()
 	for _, q := range r.queues() {
