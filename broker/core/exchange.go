@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -69,7 +70,7 @@ func prepareExchangeArguments(t *topology.Topology, x, existing *topology.Exchan
 }
 
 func (c *Client) checkNewExchange(x *topology.Exchange) error {
-	if err := topology.CheckNewExchange(x); err != nil {
+	if err := cmp.Or(topology.CheckNewExchange(x), arguments.CheckExchangeScope(x)); err != nil {
 		return err
 	}
 	alternate, ok := x.AlternateExchange()

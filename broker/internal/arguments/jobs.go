@@ -1,9 +1,13 @@
 package arguments
 
 import (
+	"fmt"
+
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // CheckJobs refuses a new queue whose arguments for job queues cannot work, because of the cluster level or another argument. A policy can
@@ -29,6 +33,25 @@ func CheckJobs(t *topology.Topology, declared *topology.Queue) error {
 		}
 	}
 	return nil
+}
+
+// CheckExchangeScope refuses the scope queued on a new exchange, whose window would drop the jobs that the client expects to run again.
+func CheckExchangeScope(x *topology.Exchange) error {
+	name := setting.DeduplicationScope.Name()
+	if scope, _ := typed.Name(x.Arguments[name]); scope != "queued" {
+		return nil
+	}
+	r := errcode.Exchange(x.VHost, x.Name)
+	text := fmt.Sprintf("invalid arg '%s' for %v: an exchange holds no messages; deduplicate in its queues instead", name, r)
+	return errcode.With(&topology.Error{Kind: topology.ErrPreconditionFailed, Text: text}, errcode.Details{Resource: r, Argument: name})
+}
+
+// scopeWarnings points out that a policy's scope does not turn deduplication on.
+func scopeWarnings(definition map[string]any) []string {
+	if setting.DeduplicationScope.InDefinition(definition) != "queued" || setting.Deduplicate.InDefinition(definition) != nil {
+		return nil
+	}
+	return []string{"deduplication-scope affects only queues that already deduplicate; to turn that on, add message-deduplication: true"}
 }
 
 // matchingPolicy returns the policy that would be effective for a new queue, or nil.

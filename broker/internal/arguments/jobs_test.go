@@ -55,3 +55,18 @@ func TestPolicyKeysForJobQueuesThatDefeatEachOtherAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestLikelyMistakesWithJobQueuesAreReported(t *testing.T) {
+	if CheckExchangeScope(&topology.Exchange{Name: "x", Arguments: topology.Arguments{"x-deduplication-scope": "queued"}}) == nil {
+		t.Error("an exchange accepts the scope queued")
+	}
+	if err := CheckExchangeScope(&topology.Exchange{Name: "x"}); err != nil {
+		t.Error(err)
+	}
+	if got := PolicyWarnings(map[string]any{"deduplication-scope": "queued"}); len(got) != 1 {
+		t.Errorf("a policy with only the scope: %q", got)
+	}
+	if got := Queue.Suggest("x-max-unack"); got != "x-max-unacked" {
+		t.Errorf("suggested %q", got)
+	}
+}

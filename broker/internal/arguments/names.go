@@ -48,6 +48,9 @@ func (k Kind) Suggest(name string) string {
 	if k == Consumer && (name == "x-stream-consumer" || name == "x-consumer-name") {
 		return "x-stream-consumer-name"
 	}
+	if k == Queue && strings.HasPrefix(name, "x-max-unack") { // such as x-max-unack or x-max-unacknowledged
+		return setting.MaxUnacked.Name()
+	}
 	// Policy keys and three exchange arguments lack the prefix "x-", so it is often omitted or added by mistake.
 	other, prefixed := strings.CutPrefix(name, "x-")
 	if !prefixed {
@@ -89,7 +92,7 @@ func PolicyWarnings(definition map[string]any) (warnings []string) {
 		warnings = append(warnings, spacesInTarget(key, v)...)
 	}
 	slices.Sort(warnings)
-	return warnings
+	return append(warnings, scopeWarnings(definition)...)
 }
 
 // spacesInTarget warns of spaces around the name of an exchange or a routing key, which are never removed.

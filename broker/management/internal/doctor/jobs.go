@@ -81,7 +81,7 @@ func (q *Queue) jobFindings(flows []Finding, notDue uint64, state []string) (fou
 			evidence = append(evidence, fmt.Sprintf("Consumers hold %s until due, and these count toward the limit.", count(notDue, "task")))
 		}
 		report("unacked_limit_reached", "", stalledFor, "is held back by its limit on unacknowledged messages",
-			"Raise max-unacked, or make the jobs faster. The lowest value of the argument and the policies applies. If the backlog is intended, silence this finding.",
+			"Raise max-unacked, or make the jobs faster. The lowest value of the argument and the policies applies. If the backlog is intended, silence this finding with the policy key silence-findings.",
 			evidence...)
 	}
 	if stalled && j.Duplicates > 0 && q.nothingLeaves() {
