@@ -199,9 +199,13 @@ func clusterTotals(ctx context.Context, peers nodequery.Client, request nodequer
 	request.Kind = nodequery.Totals
 	sum := totals{VHosts: make(map[string]*observe.VHost), responded: make(map[string]bool)}
 	var reports []observe.Coverage
-	for _, a := range peers.Query(ctx, request) {
-		t := &a.Totals
-		sum.responded[a.Node] = true
+	responses := peers.Query(ctx, request)
+	nodes := make([]*observe.Totals, len(responses))
+	for i := range responses {
+		nodes[i], sum.responded[responses[i].Node] = &responses[i].Totals, true
+	}
+	observe.ExcuseOutages(nodes, &request.Ranges)
+	for _, t := range nodes {
 		reports = append(reports, t.Coverage)
 		sum.Churn.Add(&t.Churn)
 		sum.Connections += t.Connections

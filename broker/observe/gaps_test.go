@@ -73,8 +73,12 @@ func clusterLengths(t *testing.T, seconds int, nodes ...*sampledNode) *stats.Fig
 	ranges := lastSeconds(seconds)
 	var sum stats.Figures
 	var reports []observe.Coverage
+	var all []*observe.Totals
 	for _, n := range nodes {
-		totals := n.Totals(t.Context(), ranges)
+		all = append(all, new(n.Totals(t.Context(), ranges)))
+	}
+	observe.ExcuseOutages(all, ranges)
+	for _, totals := range all {
 		reports = append(reports, totals.Coverage)
 		for _, v := range totals.VHosts {
 			sum.Add(&v.Lengths)
@@ -146,6 +150,25 @@ func TestClusterLengthsAreUnknownWithoutALeaderOrANode(t *testing.T) {
 		b.running.Store(1)
 		time.Sleep(time.Second)
 		check("in a minority", all[1:2], true, gap, gap)
+	})
+}
+
+func TestAnOutageStaysKnownWhenItsNodeReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, a, b := newGroup(t, t.Context(), 1), startNode(t), startNode(t)
+		time.Sleep(500 * time.Millisecond)
+		a.lead(g)
+		g.publish(1, 10)
+		time.Sleep(3 * time.Second)
+		a.running.Store(2)
+		b.running.Store(2)
+		time.Sleep(3 * time.Second)
+		wantSeries(t, "during the outage", series(clusterLengths(t, 5, a, b), stats.Lengths, 0), gap, gap, 10, 10, 10)
+		restarted := startNode(t)
+		a.running.Store(3)
+		b.running.Store(3)
+		time.Sleep(2 * time.Second)
+		wantSeries(t, "after it", series(clusterLengths(t, 7, a, b, restarted), stats.Lengths, 0), gap, gap, 10, 10, 10, 10, 10)
 	})
 }
 
