@@ -102,7 +102,7 @@ type ConsumerInfo struct {
 	Filter     string         // x-filter
 	Browse     bool
 	StreamName string // x-stream-consumer-name
-	NextSeq    uint64 // the position of a named stream consumer, or of one that uses the stream protocol; otherwise 0
+	NextSeq    uint64 // the position of a stream consumer that acknowledges or uses the stream protocol; otherwise 0
 
 	WaitingForMemory bool // the next delivery does not fit in the node's memory budget
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 // This file reports the messages that retention removes before a connected consumer has read them. The consumer's reader counts them when
@@ -21,9 +22,9 @@ func (w *watchedSubscription) Overtaken(messages uint64, atStart bool) {
 	w.Sink.Overtaken(messages, atStart)
 }
 
-// nextSeq returns the sequence number that a named stream consumer reads next, or 0.
+// nextSeq returns the sequence number that a stream consumer reads next, or 0.
 func (w *watchedSubscription) nextSeq() uint64 {
-	if w.k.StreamName != "" {
+	if w.k.Type == stats.Stream {
 		return w.NextSeq()
 	}
 	return 0

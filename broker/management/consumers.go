@@ -29,7 +29,7 @@ type Consumer struct {
 	Browse         bool           `json:"browse"` // the consumer reads without removing messages
 
 	StreamName string `json:"stream_consumer_name,omitempty"` // the name under which the consumer's offset is stored
-	// StreamOffset is the offset that a named stream consumer reads next.
+	// StreamOffset is the offset that a stream consumer reads next.
 	StreamOffset *uint64 `json:"stream_next_offset,omitempty"`
 
 	WaitingForMemory bool `json:"waiting_for_memory,omitempty"` // the next delivery does not fit in the node's memory budget
@@ -87,7 +87,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	case s.SingleActive:
 		c.Active, c.ActivityStatus = false, "waiting"
 	}
-	if c.StreamName != "" && i.NextSeq > 0 {
+	if i.NextSeq > 0 {
 		c.StreamOffset = new(i.NextSeq - 1)
 	}
 	return c
