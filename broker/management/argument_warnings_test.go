@@ -15,6 +15,8 @@ func TestProbableMistakesInArgumentsCauseWarnings(t *testing.T) {
 		`PUT /api/users/new {"tags":["management,monitoring"]}`:                             "is one tag",
 		`PUT /api/users/new {"tags":"management,monitoring,billing"}`:                       "",
 		`PUT /api/users/new {"tags":"Administrator"}`:                                       `did you mean \"administrator\"?`,
+		`PUT /api/users/new {"tags":"admin"}`:                                               `did you mean \"administrator\"?`,
+		`PUT /api/users/new {"tags":"billing,Monitor"}`:                                     `did you mean \"monitoring\"?`,
 		`POST /api/definitions {"users":[{"name":"new","tags":"adminstrator"}]}`:            `did you mean \"administrator\"?`,
 		`PUT /api/vhost-limits/%2F/max-queues {"value":1e3}`:                                "",
 	} {

@@ -171,12 +171,15 @@ func (f Object) Patterns(keys ...string) ([]string, error) {
 // knownTags lists the user tags that have an effect.
 var knownTags = []string{"administrator", "monitoring", "policymaker", "management", "impersonator", "protected", "standby"}
 
+// shortenedTags maps common abbreviations to the tags that they stand for.
+var shortenedTags = map[string]string{"admin": "administrator", "monitor": "monitoring", "manager": "management", "policy": "policymaker"}
+
 // TagWarnings describes the probable mistakes in a user's tags. Other unknown tags cause no warning, because operators use them as labels.
 func TagWarnings(tags []string) (warnings []string) {
 	for _, tag := range tags {
 		words := strings.FieldsFunc(tag, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) })
 		hasKnown := slices.ContainsFunc(words, func(word string) bool { return slices.Contains(knownTags, word) })
-		meant := typed.Nearest(tag, knownTags)
+		meant := cmp.Or(typed.Nearest(tag, knownTags), shortenedTags[strings.ToLower(tag)])
 		switch {
 		case meant != "":
 			warnings = append(warnings, fmt.Sprintf("tag %.64q has no effect; did you mean %q?", tag, meant))
