@@ -230,7 +230,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 		Scheduled: q.Scheduled, Bytes: q.Bytes, ReadyBytes: q.Bytes - q.OutBytes, UnackedBytes: q.OutBytes,
 		Consumers: q.Consumers, Capacity: q.Served, Utilisation: q.Served, Memory: q.Memory(),
 		Messages:    statsOf(stats.QueueSchema, &q.Sampled, r, stats.Rates),
-		OldestReady: api.Milliseconds(q.OldestReady), OldestUnacked: api.Milliseconds(q.OldestUnacked), from: q,
+		OldestReady: api.Milliseconds(q.OldestReady), OldestUnacked: api.Milliseconds(q.OldestUnacked), Oldest: api.Milliseconds(q.Oldest()), from: q,
 		Duplicates: q.Duplicates, DeduplicationIDs: q.DeduplicationIDs, Ledger: showLedger(q.Ledger), RestoreIncomplete: q.RestoreIncomplete,
 	}
 	f.messageGroupsJSON = showMessageGroups(q.GroupStats)

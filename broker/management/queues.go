@@ -136,6 +136,7 @@ type queueStats struct {
 	HeadTimestamp      *int64   `json:"head_message_timestamp"`    // in seconds; see readsHeads
 	OldestReady        int64    `json:"oldest_ready_at,omitempty"` // publish time in Unix ms; 0 if there is no such message
 	OldestUnacked      int64    `json:"oldest_unacknowledged_at,omitempty"`
+	Oldest             int64    `json:"oldest_message_at,omitempty"` // the earlier of the two
 	Messages           statsMap `json:"message_stats"`
 
 	Duplicates       uint64 `json:"messages_deduplicated"`

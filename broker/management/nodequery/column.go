@@ -96,6 +96,7 @@ var queueColumns = func() map[string]observe.Column {
 	columns := map[string]observe.Column{
 		"idle_since": {Kind: observe.IdleSince}, "consumer_capacity": {Kind: observe.Capacity}, "consumer_utilisation": {Kind: observe.Capacity},
 		HeadColumn:                 {Kind: observe.HeadTimestamp},
+		"oldest_message_at":        {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.Oldest()) }},
 		"oldest_ready_at":          {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestReady) }},
 		"oldest_unacknowledged_at": {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestUnacked) }},
 	}

@@ -29,7 +29,7 @@ type Users struct {
 // Routes returns the route table.
 func (s *Users) Routes() []api.Route {
 	return []api.Route{
-		{Match: "GET /api/users", Tag: api.Administrator, Cost: api.Total, Handler: api.ListOf(s.List), Query: api.Listing, Response: []UserJSON{}},
+		{Match: "GET /api/users", Tag: api.Administrator, Cost: api.Total, Handler: s.listUsers, Query: api.Listing + "with_vhosts", Response: []listedUser{}},
 		{
 			Match: "GET /api/users/without-permissions", Tag: api.Administrator,
 			Cost: api.Total, Handler: s.usersWithoutPermissions, Query: api.Listing, Response: []UserJSON{},
@@ -86,6 +86,28 @@ func (s *Users) List(context.Context, api.Params) []UserJSON {
 		list = append(list, s.user(u))
 	}
 	return list
+}
+
+// listedUser is an item of the user list.
+type listedUser struct {
+	UserJSON
+	VHosts []string `json:"vhosts,omitempty"` // those in which the user has permissions; only on request
+}
+
+func (s *Users) listUsers(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	vhosts := make(map[string][]string)
+	if r.URL.Query().Get("with_vhosts") == "true" {
+		for _, x := range s.Access.Permissions() {
+			vhosts[x.User] = append(vhosts[x.User], x.VHost)
+		}
+	}
+	users := s.List(r.Context(), p)
+	list := make([]listedUser, len(users))
+	for i, u := range users {
+		slices.Sort(vhosts[u.Name])
+		list[i] = listedUser{u, vhosts[u.Name]}
+	}
+	return api.ReplyList(w, r, list)
 }
 
 func (s *Users) getUser(w http.ResponseWriter, _ *http.Request, p api.Params) error {

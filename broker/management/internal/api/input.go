@@ -224,6 +224,7 @@ var QueryParameters = map[string]parameter{
 	"enable_queue_totals": {"boolean", "Includes message counts even if disable_stats is set."},
 	"effective_settings":  {"boolean", "Adds the values that result from a queue's arguments and policies."},
 	"exclude_streams":     {"boolean", "Omits streams."},
+	"with_vhosts":         {"boolean", "Adds the virtual hosts in which each user has permissions."},
 	"lengths_age":         {"integer", "Period to return queue length samples for, in seconds."},
 	"lengths_incr":        {"integer", "Interval between queue length samples, in seconds."},
 	"msg_rates_age":       {"integer", "Period to return message rate samples for, in seconds."},
