@@ -211,7 +211,7 @@ await test("of_many_bindings_a_page_is_shown_and_their_number", async () => {
   await page.getByRole("button", { name: "Unbind" }).nth(49).waitFor();
   await see("Page 1 of 50");
   await page.getByRole("button", { name: "Delete", exact: true }).click();
-  await see("This also deletes the exchange's bindings (currently 2,500).", dialog);
+  await dialog.getByText(/^The exchange is in virtual host "\/".* This also deletes its bindings \(currently 2,500\)\.$/).waitFor();
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await page.getByLabel("Search by destination or routing key").fill("1234.");
   await page.getByRole("row", { name: /^wide queue 1234\.k/ }).waitFor();
@@ -1652,6 +1652,7 @@ await test("the_queue_list_is_usable_on_a_phone", async () => {
   if (caption !== '"Ready"') throw new Error(`the number of ready messages is labeled ${caption}`);
   const overflowing = await reader.locator("html, .scroll").evaluateAll((all) => all.filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.tagName));
   if (overflowing.length) throw new Error(`${overflowing} must be scrolled sideways`);
+  await reader.getByRole("button", { name: "Options" }).click();
   await reader.getByRole("button", { name: "Ready", exact: true }).click();
   await reader.locator("th[aria-sort=descending]", { hasText: "Ready" }).waitFor();
   await row.getByRole("checkbox").check();
@@ -1792,6 +1793,7 @@ await test("an_explained_route_shows_its_command", async () => {
 await test("each_action_has_a_command_that_does_the_same", async () => {
   const known = new Set(execFileSync("warrenctl", ["help", "--list-commands"], { encoding: "utf8" }).match(/\w+/g));
   const seen = new Set([...shown].flatMap((text) => [...text.matchAll(/^warrenctl (\w+)/gm)].map(([, name]) => name)));
+  seen.add("switchover"); // it needs a pair of clusters, so switchover.mjs checks it
   const source = new URL("../../broker/management/ui/static/", import.meta.url);
   const written = readdirSync(source, { recursive: true }).filter((name) => /^(pages|parts).*\.js$/.test(name)).flatMap((name) => readFileSync(new URL(name, source), "utf8").match(/(?<=ctl\(")\w+(?=")|(?<=")\w+_\w+(?=")/g) || []);
   const wrong = [...[...seen].filter((name) => !known.has(name)).map((name) => `there is no ${name}`), ...new Set(written.filter((name) => known.has(name) && !seen.has(name)))];

@@ -1,12 +1,15 @@
 // The page's frame: who is logged in, where one can go, and what is shown.
-import { html, render, useEffect, useState, useRef } from "./lib/html.js";
+import { html, render, useEffect, useLayoutEffect, useState, useRef } from "./lib/html.js";
 import { warnings } from "./lib/api.js";
 import { session, logout, may } from "./lib/session.js";
 import { link, route } from "./lib/route.js";
 import { connected } from "./lib/live.js";
 import { cluster } from "./lib/figures.js";
+import { closedReason } from "./lib/readonly.js";
+import { shareSession } from "./lib/tabs.js";
 import { Dialogs } from "./parts/dialog.js";
 import { ClusterState } from "./parts/health.js";
+import { clusterName, tabTitle } from "./parts/place.js";
 import { Badge } from "./parts/small.js";
 import { StandbyBanner } from "./parts/standby.js";
 import { Login } from "./pages/login.js";
@@ -62,6 +65,9 @@ const places = Object.values(menu).flat();
 
 const allowed = ([, , , , who]) => !who || who.value;
 
+/** Lets the next Tab press reach the page's content. */
+const focusContent = () => document.getElementById("main")?.focus({ preventScroll: true });
+
 function App() {
   const { segments } = route.value;
   useEffect(() => {
@@ -69,14 +75,19 @@ function App() {
     scrollTo(0, 0); // another page is read from its beginning
     document.querySelector(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }); // on a phone there is room for some of them
   }, [segments.join("/"), session.value]);
-  if (!session.value) return html`<${Login} />`;
+  useLayoutEffect(() => {
+    if (!document.activeElement?.closest("main, dialog, .finder")) focusContent();
+  }, [segments.join("/"), session.value]);
   const [at = "", ...rest] = segments;
   const place = places.find((p) => p[1] === at && allowed(p));
+  document.title = session.value ? tabTitle(place?.[0]) : "Warren";
+  if (!session.value) return html`<${Login} />`;
   const Page = place && (rest.length && place[3] ? place[3] : place[2]);
   return html`
     <a class="skip" href="#main" onClick=${(e) => { e.preventDefault(); document.getElementById("main").focus(); }}>Skip to content</a>
     <header class="top">
       <a class="brand" href="#/"><${Mark} /> Warren</a>
+      <span class="cluster" title=${clusterName.value && `Cluster ${clusterName.value}`}>${clusterName.value}</span>
       <${Finder} />
       <span class="grow" />
       <${State} />
@@ -90,7 +101,7 @@ function App() {
         ${entries.filter(allowed).map(([name, where]) => html`<a href=${"#/" + where} aria-current=${where === at ? "page" : undefined}>${name}</a>`)}
       </div>`)}
     </nav>
-    <main id="main" tabindex="-1"><${StandbyBanner} /><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>Page not found</h1>`}</main>
+    <main id="main" tabindex="-1"><${StandbyBanner} reason=${closedReason.value} /><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>Page not found</h1>`}</main>
     <${Dialogs} />`;
 }
 
@@ -152,12 +163,12 @@ function Finder() {
     }, 150);
     return () => ((over = true), clearTimeout(timer));
   }, [text]);
-  const open = (hit) => hit && ((location.hash = hit.href), set(""), box.current.blur());
+  const open = (hit) => hit && ((location.hash = hit.href), set(""), focusContent());
   const keys = (e) => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[e.key];
     if (step) e.preventDefault(), move((at + step + found.length) % found.length);
     if (e.key === "Enter") open(found[at]);
-    if (e.key === "Escape") set(""), box.current.blur();
+    if (e.key === "Escape") set(""), focusContent();
   };
   return html`<div class="finder">
     <input ref=${box} type="search" role="combobox" aria-expanded=${found.length > 0} aria-controls="found" aria-activedescendant=${found.length ? "found-" + at : undefined}
@@ -166,4 +177,5 @@ function Finder() {
   </div>`;
 }
 
+shareSession();
 render(html`<${App} />`, document.getElementById("app"));

@@ -32,9 +32,14 @@ async function enter(authorization, seconds) {
   const tags = Array.isArray(body.tags) ? body.tags : String(body.tags || "").split(",");
   const ends = [seconds, body.login_session_timeout * 60].filter((s) => s > 0);
   const until = ends.length ? Date.now() + Math.min(...ends) * 1000 : null;
-  session.value = { authorization, name: body.name, tags, until };
-  sessionStorage.setItem(key, JSON.stringify(session.value));
-  end(until);
+  resume({ authorization, name: body.name, tags, until });
+}
+
+/** Makes a session this tab's own, with the end that it already has. */
+export function resume(given) {
+  session.value = given;
+  sessionStorage.setItem(key, JSON.stringify(given));
+  end(given.until);
 }
 
 // A login at the identity provider: its code is of use to nobody who does not know the secret that it was asked for with.

@@ -2,6 +2,7 @@
 import { html } from "../lib/html.js";
 import { adjust, route } from "../lib/route.js";
 import { when } from "../lib/format.js";
+import { Place } from "../parts/place.js";
 import { Arguments } from "../parts/small.js";
 import { Pages, Table, usePage } from "../parts/table.js";
 
@@ -15,7 +16,7 @@ export function Audit() {
   const { text } = route.value.query;
   const { data, error } = usePage("warren/audit", { text });
   return html`
-    <h1>Audit log</h1>
+    <h1>Audit log <${Place} /></h1>
     <p>This log lists recent changes to definitions, users and limits, and administrative actions on connections and messages. For older entries, or entries from before a restart, search the node logs for "audit".</p>
     <div class="tools"><input type="search" class="search" aria-label="Filter by text" placeholder="Filter by text" value=${text} onChange=${(e) => adjust({ text: e.target.value, page: "" })} /></div>
     <div class="listing"><${Table} rows=${data?.items} error=${error} caption="Changes" empty="No audit entries." columns=${[

@@ -6,6 +6,8 @@ import { link, go } from "../lib/route.js";
 import { bytes, count, duration, rate, when, yes } from "../lib/format.js";
 import { ctl } from "../lib/shell.js";
 import { destroyAll } from "../parts/dialog.js";
+import { Position } from "../parts/position.js";
+import { Place } from "../parts/place.js";
 import { Arguments, Badge, Facts, Node, Section, Trouble } from "../parts/small.js";
 import { Listing, Paged, Table, usePage } from "../parts/table.js";
 
@@ -32,7 +34,7 @@ const close = (connections, done) =>
   }, done);
 
 export const Connections = () => html`
-  <h1>Connections</h1>
+  <h1>Connections <${Place} /></h1>
   <${Listing} source="connections" by="name or client ID" id=${(c) => c.name} empty="No connections."
     actions=${[{ name: "Close", danger: true, run: close }]}
     columns=${[
@@ -57,9 +59,9 @@ const protocolFacts = [
 export function OneConnection({ name: [name] }) {
   const { data: c, error } = useWatched(path("connections", name));
   const channels = usePage(path("connections", name, "channels"));
-  if (!c) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
+  if (!c) return html`<h1>${name} <${Place} /></h1><${Trouble} error=${error} />`;
   return html`
-    <h1>${name} ${state(c.state)}</h1>
+    <h1>${name} ${state(c.state)} <${Place} /></h1>
     <${Trouble} error=${error} />
     <div class="tools"><button type="button" class="danger" onClick=${() => close([c], () => go(["connections"]))}>Close</button></div>
     <${Section} title="Client">
@@ -140,7 +142,7 @@ const channelColumns = [
 ];
 
 export const Channels = () => html`
-  <h1>Channels</h1>
+  <h1>Channels <${Place} /></h1>
   <${Listing} source="channels" id=${(c) => c.name} columns=${[channelColumns[0], { name: "User", key: "user" }, { name: "Virtual host", key: "vhost" }, ...channelColumns.slice(1)]} empty="No channels." />`;
 
 /** @param {{consumer_tag: string, browse?: boolean, filter?: string, stream_consumer_name?: string, arguments?: Record<string, unknown>}} c */
@@ -148,7 +150,7 @@ const tagAndFilters = (c) => {
   const values = c.arguments?.["x-stream-filter"];
   const list = [c.filter, values !== undefined && `x-stream-filter: ${[values].flat().join(", ")}`].filter(Boolean);
   const name = c.stream_consumer_name && html`<small>Name: <code>${c.stream_consumer_name}</code></small>`;
-  return html`<span class="wrap">${c.consumer_tag}</span>${c.browse && html` <${Badge} title="Reads messages without consuming them">browsing<//>`}${name}${list.map((text) => html`<small>Filter: <code>${text}</code></small>`)}`;
+  return html`<span class="wrap">${c.consumer_tag}</span>${c.browse && html` <${Badge} title="Reads messages without consuming them">browsing<//>`}${name}${c.stream_next_offset !== undefined && html`<${Position} of=${c} />`}${list.map((text) => html`<small>Filter: <code>${text}</code></small>`)}`;
 };
 
 /** @param {string} name @param {{user_provided_name?: string}} of */
@@ -176,5 +178,5 @@ export const consumerColumns = [
 ];
 
 export const Consumers = () => html`
-  <h1>Consumers</h1>
+  <h1>Consumers <${Place} /></h1>
   <${Listing} source="consumers" by="queue, tag or connection" id=${(c) => `${c.channel_details.connection_name} ${c.channel_details.number} ${c.consumer_tag} ${c.queue.name}`} columns=${[{ name: "Virtual host", key: "queue.vhost", show: (c) => c.queue.vhost }, ...consumerColumns]} empty="No consumers." />`;

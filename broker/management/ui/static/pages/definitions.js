@@ -3,6 +3,7 @@ import { get, path, request } from "../lib/api.js";
 import { save, today } from "../lib/save.js";
 import { ctl, given } from "../lib/shell.js";
 import { destroy } from "../parts/dialog.js";
+import { Place } from "../parts/place.js";
 import { Command, Section, Trouble } from "../parts/small.js";
 import { useVHosts } from "./queues.js";
 
@@ -61,7 +62,7 @@ export function Definitions() {
       action: upload,
     });
   return html`
-    <h1>Definitions</h1>
+    <h1>Definitions <${Place} /></h1>
     <p>Definitions are users, virtual hosts, permissions, policies, queues, exchanges and bindings. They do not include messages. Warren uses RabbitMQ's file format, so you can move definitions in either direction.</p>
     <div class="tools"><label>Virtual host <select onChange=${(e) => choose(e.target.value)}>${["", ...vhosts].map((v) => html`<option value=${v} selected=${v === vhost}>${v || "All"}</option>`)}</select></label></div>
     <${Section} title="Export">

@@ -6,6 +6,7 @@ import { count, rate, trend } from "../lib/format.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
+import { Place, whereabouts } from "../parts/place.js";
 import { Arguments, Badge, Facts, Section, Trouble } from "../parts/small.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
 import { ExplainRoute } from "../parts/explain.js";
@@ -39,7 +40,7 @@ export function Exchanges() {
   const [vhosts, unknown] = useVHosts();
   const vhost = route.value.query.vhost;
   return html`
-    <h1>Exchanges</h1>
+    <h1>Exchanges <${Place} /></h1>
     <${Trouble} error=${unknown} />
     <${Listing} source=${vhost ? path("exchanges", vhost) : "exchanges"} id=${(x) => x.vhost + "\n" + x.name}
       aside=${(reload) => html`<${VHostChoice} vhosts=${vhosts} /><button type="button" class="main" disabled=${!vhosts.length} onClick=${() => add(vhosts, reload)}>Add an exchange</button>`}
@@ -60,15 +61,15 @@ export function OneExchange({ name: [vhost, name] }) {
   // There may be a hundred thousand of them. The default exchange has one of each queue, which says nothing.
   const out = usePage(plain && path("exchanges", vhost, name, "bindings", "source"));
   const { data: into, error: intoUnknown } = useWatched(plain && path("exchanges", vhost, name, "bindings", "destination") + query({ page: 1, page_size: drawn }));
-  if (!x) return html`<h1>${shown(plain)}</h1><${Trouble} error=${error} />`;
+  if (!x) return html`<h1>${shown(plain)} <${Place} /></h1><${Trouble} error=${error} />`;
   return html`
-    <h1>${shown(plain)} ${features(x)}</h1>
+    <h1>${shown(plain)} ${features(x)} <${Place} /></h1>
     <${Trouble} error=${error} />
     <div class="tools">
       <button type="button" onClick=${() => publish(vhost, plain, "")}>Publish a message</button>
       ${plain && html`<button type="button" onClick=${() => bind(vhost, { source: plain }, out.reload)}>Bind</button>`}
       ${plain && !plain.startsWith("amq.") && html`<button type="button" class="danger" onClick=${() =>
-        destroy({ title: `Delete ${plain}`, name: plain, what: out.data && into ? `This also deletes the exchange's bindings (currently ${count(out.data.total_count + into.total_count)}).` : "This also deletes the exchange's bindings.", command: ctl("delete_exchange", ...inVHost(vhost), plain), action: async () => (await del(path("exchanges", vhost, name)), go(["exchanges"])) })}>Delete</button>`}
+        destroy({ title: `Delete ${plain}`, name: plain, what: `${whereabouts("The exchange is", [{ vhost }])} This also deletes its bindings${out.data && into ? ` (currently ${count(out.data.total_count + into.total_count)})` : ""}.`, command: ctl("delete_exchange", ...inVHost(vhost), plain), action: async () => (await del(path("exchanges", vhost, name)), go(["exchanges"])) })}>Delete</button>`}
     </div>
     <${Section} title="Details">
       <${Facts} of=${[

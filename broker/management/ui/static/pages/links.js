@@ -5,6 +5,7 @@ import { when } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl, inVHost } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
+import { Place } from "../parts/place.js";
 import { Badge, Node, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 import { useVHosts } from "./queues.js";
@@ -120,7 +121,7 @@ export function Links() {
   const buttons = (reload) => may.policies.value && /** @type {(keyof forms)[]} */ (Object.keys(forms)).map((component) =>
     html`<button type="button" class="main" disabled=${!vhosts.length} onClick=${() => add(component, vhosts, reload)}>${forms[component].title}</button>`);
   return html`
-    <h1>Shovels and federation</h1>
+    <h1>Shovels and federation <${Place} /></h1>
     <${Trouble} error=${error} />
     <${Listing} source="warren/links" id=${(/** @type {Link} */ l) => path(l.kind, l.vhost, l.name)} columns=${columns} aside=${buttons} empty="No shovels or federation upstreams." />`;
 }

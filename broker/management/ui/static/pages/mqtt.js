@@ -5,6 +5,7 @@ import { route, adjust, link } from "../lib/route.js";
 import { bytes, count, duration, when, yes } from "../lib/format.js";
 import { ctl, inVHost } from "../lib/shell.js";
 import { destroyAll } from "../parts/dialog.js";
+import { Place, whereabouts } from "../parts/place.js";
 import { Badge, Node, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 import { useVHosts } from "./queues.js";
@@ -60,14 +61,14 @@ function Collection({ title, collection, nameKey, by, kind, what, deletion: { co
   /** @type {(rows: Record<string, string>[], done: () => void) => void} */
   const remove = (rows, done) =>
     destroyAll(rows.map((row) => ({ name: row[nameKey], vhost: row.vhost })), {
-      kind, verb: "Delete", what, fields: [],
+      kind, verb: "Delete", what: `${whereabouts("The selection is", [{ vhost }])} ${what}`, fields: [],
       command: (/** @type {Record<string, string>} */ o) => ctl(command, ...inVHost(o.vhost), o.name),
       action: (/** @type {Record<string, string>} */ o) => del(path("warren", "mqtt", collection, o.vhost, o.name)),
     }, done);
   const choice = () => html`<label>Virtual host <select onChange=${(/** @type {{target: HTMLSelectElement}} */ e) => adjust({ vhost: e.target.value, page: "" })}>
     ${vhosts.map((v) => html`<option value=${v} selected=${v === vhost}>${v}</option>`)}</select></label>`;
   return html`
-    <h1>${title}</h1>
+    <h1>${title} <${Place} /></h1>
     <${Trouble} error=${error} />
     ${vhost && html`<${Listing} key=${vhost} source=${path("warren", "mqtt", collection, vhost)} by=${by} id=${(/** @type {Record<string, string>} */ row) => row[nameKey]}
       columns=${columns} empty="No ${kind}." aside=${choice} actions=${[{ name: "Delete", danger: true, run: remove }]} />`}`;

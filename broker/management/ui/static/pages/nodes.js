@@ -10,6 +10,7 @@ import { ctl, option } from "../lib/shell.js";
 import { MemoryBudget } from "../parts/budget.js";
 import { Chart, TimeRange } from "../parts/chart.js";
 import { ask, destroy } from "../parts/dialog.js";
+import { Place } from "../parts/place.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
 import { Log } from "../parts/log.js";
 import { removeNode } from "../parts/removal.js";
@@ -22,7 +23,7 @@ export function Nodes() {
   const { data: cluster, error: unknown } = useWatched("warren/cluster");
   const seen = new Map((cluster?.nodes || []).map((n) => [n.name, n]));
   return html`
-    <h1>Cluster</h1>
+    <h1>Cluster <${Place} /></h1>
     <${Trouble} error=${error || unknown} />
     ${cluster?.failure_tolerance && html`<${Tolerance} of=${cluster.failure_tolerance} />`}
     <div class="cards">${[...(nodes || [])].sort((a, b) => !unwell(a) - !unwell(b)).map((n) => html`<${Card} key=${n.name} node=${n} more=${seen.get(n.name)} />`)}</div>
@@ -80,7 +81,7 @@ export function OneNode({ name: [name] }) {
   const past = usePast(path("nodes", name), { memory: "mem_used", work: "cpu_time" });
   const { data: n, at, error, reload } = useWatched(path("nodes", name));
   const { data: memory, error: unknown } = useWatched(path("nodes", name, "memory"));
-  if (!n) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
+  if (!n) return html`<h1>${name} <${Place} /></h1><${Trouble} error=${error} />`;
   past.add(at, n);
   if (!n.running) return html`<${Gone} node=${n} error=${error} />`;
   const tab = may.administer.value && route.value.query.tab === "log" ? "log" : "";
@@ -96,13 +97,13 @@ export function OneNode({ name: [name] }) {
       command: ctl("revive", ...option("--node", name)), action: async () => (await del(maintenance), reload()),
     });
   return html`
-    <h1>${name} ${state(n)}</h1>
+    <h1>${name} ${state(n)} <${Place} /></h1>
     <${Trouble} error=${error || unknown} />
     <${Reason} of=${n} />
     ${may.administer.value && html`<div class="tools">
       <nav class="tabs" aria-label="Views">${[["", "Overview"], ["log", "Log"]].map(([key, text]) => html`<a href=${link(["nodes", name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>
       <span class="grow" />
-      ${n.being_drained ? html`<button type="button" onClick=${revive}>Revive</button>` : html`<button type="button" class="danger" onClick=${drain}>Drain</button>`}</div>`}
+      ${n.being_drained ? html`<button type="button" onClick=${revive}>Revive</button>` : html`<button type="button" class="danger" data-standby="allowed" onClick=${drain}>Drain</button>`}</div>`}
     ${tab ? html`<${Log} node=${name} />` : html`<${Standing} node=${n} memory=${memory} past=${past} at=${at} />`}`;
 }
 
@@ -114,11 +115,11 @@ function Gone({ node: { name, ...n }, error }) {
       command: ctl("remove_node", name), action: async (_, say) => (await removeNode(name, say), go(["nodes"])),
     });
   return html`
-    <h1>${name} ${state({ name, ...n })}</h1>
+    <h1>${name} ${state({ name, ...n })} <${Place} /></h1>
     <${Trouble} error=${error} />
     <${Reason} of=${{ name, ...n }} />
     <p>This node is not responding. When it returns, it catches up automatically.</p>
-    ${may.administer.value && html`<div class="tools"><button type="button" class="danger" onClick=${forget}>Remove from cluster</button></div>`}`;
+    ${may.administer.value && html`<div class="tools"><button type="button" class="danger" data-standby="allowed" onClick=${forget}>Remove from cluster</button></div>`}`;
 }
 
 const Standing = ({ node: n, memory, past, at }) => html`

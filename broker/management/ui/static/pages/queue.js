@@ -12,6 +12,7 @@ import { featuresOf } from "../lib/features.js";
 import { Chart, TimeRange } from "../parts/chart.js";
 import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
+import { Place } from "../parts/place.js";
 import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Redirect, Section, Trouble } from "../parts/small.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
 import { FairBacklogs, unackedLimitFacts } from "../parts/jobs.js";
@@ -21,6 +22,7 @@ import { Messages } from "../parts/messages.js";
 import { MoveButton, moveBadge, moveFacts } from "../parts/move.js";
 import { publish } from "../parts/publish.js";
 import { PauseButton } from "../parts/pause.js";
+import { FindingsBadge, QueueFindings } from "../parts/queuestate.js";
 import { Scheduled } from "../parts/scheduled.js";
 import { consumerColumns, publisherColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
@@ -37,13 +39,13 @@ const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effecti
 export function OneQueue({ name: [vhost, name] }) {
   const past = usePast(path("queues", vhost, name), lines);
   const { data: q, at, error, reload } = useWatched(path("queues", vhost, name) + query({ columns }));
-  if (!q) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
+  if (!q) return html`<h1>${name} <${Place} /></h1><${Trouble} error=${error} />`;
   if (q.type === "stream") return html`<${Redirect} to=${link(["streams", vhost, name], route.value.query)} />`;
   past.add(at, q);
   const tab = route.value.query.tab || "";
   const View = { "": Overview, messages: Messages, scheduled: Scheduled, settings: Settings, replicas: Replicas, bindings: Bindings }[tab] || Overview;
   return html`
-    <h1>${name} ${queueState(q)} ${moveBadge(q)}</h1>
+    <h1>${name} ${queueState(q)} ${moveBadge(q)} <${FindingsBadge} q=${q} /> <${Place} /></h1>
     <${Trouble} error=${error} />
     <div class="tools">
       <nav class="tabs" aria-label="Views">${Object.entries(tabs).filter(([key]) => key !== "replicas" || q.members).map(([key, text]) => html`<a href=${link(["queues", vhost, name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>
@@ -63,6 +65,7 @@ function Overview({ q, vhost, name, past, at }) {
   const delayed = q.messages_delayed !== undefined;
   const messages = (state) => link(["queues", vhost, name], { tab: "messages", state });
   return html`
+  <${QueueFindings} q=${q} />
   <div class="figures">
     <${Figure} name="Ready" value=${q.messages_ready} move=${q.messages_ready_details?.rate} />
     <${Figure} name="Unacked" value=${q.messages_unacknowledged} href=${messages("unacknowledged")} move=${q.messages_unacknowledged_details?.rate} />
@@ -153,7 +156,7 @@ export function Replicas({ q, vhost, name, allowed }) {
       what: "This removes the replica for every queue in the same queue group. If the group would be left with too few replicas, a replacement is first added on another node.",
       command: ctl("delete_member", ...inVHost(vhost), name, node), action: () => change("DELETE", "delete", node),
     });
-  return html`<${Section} title="Replicas" aside=${may.administer.value && html`<button type="button" disabled=${!others.length} onClick=${add}>Add a replica</button>`}>
+  return html`<${Section} title="Replicas" aside=${may.administer.value && html`<button type="button" data-standby="allowed" disabled=${!others.length} onClick=${add}>Add a replica</button>`}>
     <p>This queue shares a Raft log with the other queues in its queue group.${may.monitor.value && html` <a href="#/replication">View all queue groups</a>.`}</p>
     ${may.administer.value && irreplaceable && html`<p>No replica can be removed, because no other node is available to replace it.</p>`}
     <${Trouble} error=${error} />
@@ -166,7 +169,7 @@ export function Replicas({ q, vhost, name, allowed }) {
       { name: "Last applied", number: true, show: (r) => count(r["Last Applied"]) },
       { name: "Snapshot index", number: true, show: (r) => count(r["Snapshot Index"]) },
       { name: "Term", key: "Term", number: true },
-      ...(may.administer.value && !irreplaceable ? [{ name: "", show: (r) => html`<button type="button" class="danger" onClick=${() => remove(r["Node Name"])}>Remove</button>` }] : []),
+      ...(may.administer.value && !irreplaceable ? [{ name: "", show: (r) => html`<button type="button" class="danger" data-standby="allowed" onClick=${() => remove(r["Node Name"])}>Remove</button>` }] : []),
     ]} />
   <//>`;
 }

@@ -2,26 +2,29 @@ import { html } from "../lib/html.js";
 import { del, path, create } from "../lib/api.js";
 import { go, link, route, adjust } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
-import { featuresOf, refusesPublishes } from "../lib/features.js";
+import { featuresOf } from "../lib/features.js";
 import { count, rate } from "../lib/format.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroyAll } from "../parts/dialog.js";
+import { Place, whereabouts } from "../parts/place.js";
+import { QueueState, UncheckedNote } from "../parts/queuestate.js";
 import { Age, Badge, Node, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 
 const sum = (rows, figure) => count(rows.reduce((n, q) => n + (q[figure] || 0), 0));
 const scheduledToo = (rows) => (rows.some((q) => q.messages_scheduled > 0) ? ` Scheduled messages are deleted too (currently ${sum(rows, "messages_scheduled")}).` : "");
+const located = (rows) => whereabouts(rows.length > 1 ? "The queues are" : `The ${rows[0].type === "stream" ? "stream" : "queue"} is`, rows);
 
 export const removeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length > 1 ? "queues" : rows[0].type === "stream" ? "stream" : "queue"} (currently ${sum(rows, "messages")}).${scheduledToo(rows)}` +
+    kind: "queues", verb: "Delete", what: `${located(rows)} This also deletes all messages in the ${rows.length > 1 ? "queues" : rows[0].type === "stream" ? "stream" : "queue"} (currently ${sum(rows, "messages")}).${scheduledToo(rows)}` +
       (rows[0].super_streams ? ` The super stream ${rows[0].super_streams.join(", ")} loses this partition, which changes how its clients route messages.` : ""),
     command: (q) => ctl("delete_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name)),
   }, done);
 
 export const purgeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Purge", what: `This deletes all ready messages (currently ${sum(rows, "messages_ready")}).${scheduledToo(rows)} Unacked messages are not affected.`,
+    kind: "queues", verb: "Purge", what: `${located(rows)} This deletes all ready messages (currently ${sum(rows, "messages_ready")}).${scheduledToo(rows)} Unacked messages are not affected.`,
     command: (q) => ctl("purge_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name, "contents")),
   }, done);
 
@@ -74,9 +77,7 @@ export const oldestAt = (q) => Math.min(q.oldest_ready_at || Infinity, q.oldest_
 /** What clients call the queue, and how many copies there are: a classic one that is durable has as many as others. */
 export const queueType = (q) => html`${q.type}${q.members?.length > 1 && html` <${Badge} title=${`Replicas on ${q.members.join(", ")}`}>×${q.members.length}<//>`}`;
 
-export const queueState = (q) =>
-  q.state === "running" && refusesPublishes(q) ? html`<${Badge} is="bad" title="The queue is at its length or size limit, and refuses publishes">full<//>` :
-  q.state === "running" ? (q.members && q.online && q.online.length < q.members.length ? html`<${Badge} is="warn" title=${`${q.online.length} of ${q.members.length} replicas are online`}>under-replicated<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is=${q.state === "paused" ? "warn" : "bad"}>${q.state}<//>`;
+export const queueState = (q) => html`<${QueueState} q=${q} />`;
 
 /** A queue without message counts has no leader that responded, so its rates are unknown. */
 const rateOf = (q, name) => rate(q.message_stats?.[name + "_details"]?.rate ?? (q.messages_ready === undefined ? undefined : 0));
@@ -85,24 +86,26 @@ export function Queues() {
   const [vhosts, unknown] = useVHosts();
   const vhost = route.value.query.vhost;
   return html`
-    <h1>Queues</h1>
+    <h1>Queues <${Place} /></h1>
     <${Trouble} error=${unknown} />
-    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="No queues." stacked parameters=${{ exclude_streams: true, effective_settings: true }}
+    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="No queues." stacked dense="queues" parameters=${{ exclude_streams: true, effective_settings: true }}
       aside=${(reload) => html`<${VHostChoice} vhosts=${vhosts} /><button type="button" class="main" disabled=${!vhosts.length} onClick=${() => addQueue(vhosts, reload)}>Add a queue</button>`}
       actions=${[{ name: "Purge", danger: true, run: purgeQueues }, { name: "Delete", danger: true, run: removeQueues }]}
       columns=${[
-        { name: "Name", key: "name", show: (q) => html`<a href=${link(["queues", q.vhost, q.name])}>${q.name}</a>` },
-        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost" }] : []),
+        { name: "Name", key: "name", show: (q) => html`<a href=${link(["queues", q.vhost, q.name])} title=${q.name}>${q.name}</a>` },
+        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost", show: (q) => html`<span title=${q.vhost}>${q.vhost}</span>` }] : []),
         { name: "Type", key: "type", minor: true, show: (q) => html`<span class="line">${queueType(q)}</span>` },
-        { name: "Features", show: (q) => html`<span class="features">${featuresOf(q).map(({ label, title }) => html`<abbr class="badge" title=${title}>${label}</abbr> `)}</span>` },
-        { name: "State", key: "state", show: queueState },
-        { name: "Leader", key: "node", minor: true, show: (q) => html`<${Node} name=${q.node} />` },
-        { name: "Policy", key: "policy", minor: true, show: (q) => q.policy || "–" },
+        { name: "Features", show: (q) => html`<span class="features" title=${featuresOf(q).map((f) => f.title).join("\n")}>${featuresOf(q).map(({ label, title }) => html`<abbr class="badge" title=${title}>${label}</abbr> `)}</span>` },
+        { name: "State", key: "state", show: (q) => html`<${QueueState} q=${q} brief />` },
+        { name: "Leader", key: "node", optional: true, show: (q) => html`<${Node} name=${q.node} />` },
+        { name: "Policy", key: "policy", optional: true, show: (q) => q.policy || "–" },
         { name: "Consumers", key: "consumers", number: true },
         { name: "Ready", key: "messages_ready", number: true, show: (q) => html`${count(q.messages_ready)}${q.messages_scheduled > 0 && html`<small>+${count(q.messages_scheduled)} scheduled</small>`}` },
         { name: "Unacked", key: "messages_unacknowledged", number: true },
-        { name: "Oldest", number: true, show: (q) => html`<${Age} of=${oldestAt(q)} />` },
+        { name: "Oldest", key: "oldest_message_at", number: true, ascending: true, show: (q) => html`<${Age} of=${oldestAt(q)} />` },
         { name: "Incoming", key: "message_stats.publish_details.rate", number: true, show: (q) => rateOf(q, "publish") },
         { name: "Deliver", key: "message_stats.deliver_get_details.rate", number: true, show: (q) => rateOf(q, "deliver_get") },
-      ]} />`;
+        { name: "Ack", key: "message_stats.ack_details.rate", number: true, show: (q) => rateOf(q, "ack") },
+      ]} />
+    <${UncheckedNote} />`;
 }

@@ -8,6 +8,7 @@ import { may } from "../lib/session.js";
 import { ctl, option } from "../lib/shell.js";
 import { ask } from "../parts/dialog.js";
 import { Transactions } from "../parts/transactions.js";
+import { Place } from "../parts/place.js";
 import { Age, Badge, Figure, Node, Section, Trouble } from "../parts/small.js";
 import { Table } from "../parts/table.js";
 
@@ -90,7 +91,7 @@ export function Replication() {
   const list = groups || [];
   const bad = list.filter((g) => g.state !== "ok");
   return html`
-    <h1>Replication</h1>
+    <h1>Replication <${Place} /></h1>
     <${Trouble} error=${error} />
     <div class="figures">
       <${Figure} name="Queue groups" value=${groups ? list.length : "–"} />

@@ -10,6 +10,7 @@ import { ask, destroy } from "../parts/dialog.js";
 import { unavailableMessages } from "../parts/findings.js";
 import { LagChart, missedBadge, useLagHistory } from "../parts/lag.js";
 import { publish } from "../parts/publish.js";
+import { Place, whereabouts } from "../parts/place.js";
 import { Badge, Empty, Figure, Node, Section, Trouble } from "../parts/small.js";
 import { Listing, Table } from "../parts/table.js";
 import { VHostChoice } from "./queues.js";
@@ -98,7 +99,7 @@ export function Streams() {
   const aside = (reload) => html`<${VHostChoice} vhosts=${vhosts.map((v) => v.vhost)} />
     ${writable.length > 0 && html`<button type="button" class="main" onClick=${() => addStream(writable, reload)}>Add a stream</button>`}`;
   return html`
-    <h1>Streams</h1>
+    <h1>Streams <${Place} /></h1>
     <${Trouble} error=${error} />
     <${Listing} source=${vhost ? path("warren", "streams", vhost) : "warren/streams"} id=${(/** @type {Summary} */ s) => path(s.vhost, s.name, s.super_stream)} empty="No streams." stacked
       aside=${aside} columns=${[nameColumn, ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost" }] : []), ...statusColumns]} />`;
@@ -112,7 +113,7 @@ export const OneStream = ({ name: [vhost, name, partitions] }) => html`<${partit
 const deleteSuperStream = (s) =>
   destroy({
     title: `Delete ${s.name}`, name: s.name,
-    what: `This deletes the super stream's exchange and all its partitions, with their stored offsets and messages (currently ${count(s.messages)}).`,
+    what: `${whereabouts("The super stream is", [s])} This deletes the super stream's exchange and all its partitions, with their stored offsets and messages (currently ${count(s.messages)}).`,
     command: ctl("delete_super_stream", ...inVHost(s.vhost), s.name),
     action: async () => (await del(path("warren", "super-streams", s.vhost, s.name)), go(["streams"])),
   });
@@ -138,11 +139,11 @@ function SuperStream({ vhost, name }) {
     pause.current = intervalOf(summary);
     return summary.named_consumers?.slice(0, 20) ?? [];
   }, () => pause.current);
-  if (!s) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
+  if (!s) return html`<h1>${name} <${Place} /></h1><${Trouble} error=${error} />`;
   /** @type {Column} */
   const keys = { name: "Binding key", show: (p) => html`<code>${p.binding_keys?.join(", ")}</code>` };
   return html`
-    <h1>${name} <${Badge}>super stream<//> ${stateBadge(s)}</h1>
+    <h1>${name} <${Badge}>super stream<//> ${stateBadge(s)} <${Place} /></h1>
     <${Trouble} error=${error || actions.error} />
     <div class="tools">
       <a href=${link(["exchanges", vhost, name])}>View the exchange</a>

@@ -1,12 +1,14 @@
 // Why is it stuck? What usually holds messages up, looked for at once.
 import { html } from "../lib/html.js";
 import { link } from "../lib/route.js";
+import { unavailable } from "../lib/diagnosis.js";
 import { cluster } from "../lib/figures.js";
 import { connected } from "../lib/live.js";
 import { useWatched } from "../lib/watch.js";
 import { count, rate } from "../lib/format.js";
+import { Place } from "../parts/place.js";
 import { Age, Badge, Node, Section, Trouble } from "../parts/small.js";
-import { Report, unavailable } from "../parts/findings.js";
+import { Report } from "../parts/findings.js";
 import { Table } from "../parts/table.js";
 import { client } from "./clients.js";
 import { oldestAt } from "./queues.js";
@@ -27,7 +29,7 @@ export function Stuck() {
   const nodes = cluster.value.nodes || [];
   const short = nodes.filter((n) => n.mem_alarm || n.disk_free_alarm);
   return html`
-    <h1>Why is it stuck?</h1>
+    <h1>Why is it stuck? <${Place} /></h1>
     <${Trouble} error=${error} />
     ${data && html`
       <${Report} of=${data.verdict === "healthy" && (error || !connected.value) ? unavailable("The last report was healthy, but it is out of date.") : data} />

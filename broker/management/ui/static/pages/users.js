@@ -1,10 +1,12 @@
 import { html } from "../lib/html.js";
 import { path, create, get, put, del } from "../lib/api.js";
+import { closedReason } from "../lib/readonly.js";
 import { link, go } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { ctl, inVHost, lines } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Limits, limitSaver, quotas } from "../parts/limits.js";
+import { Place } from "../parts/place.js";
 import { Arguments, Badge, Section, Trouble } from "../parts/small.js";
 import { Listing, Paged, usePage } from "../parts/table.js";
 import { useVHosts } from "./queues.js";
@@ -47,11 +49,18 @@ const change = (user, done) =>
     },
   });
 
+const shownVHosts = 5;
+
+/** @param {{vhosts?: string[]}} user */
+const vhostsOf = ({ vhosts = [] }) =>
+  vhosts.length ? html`<span class="wrap">${vhosts.slice(0, shownVHosts).join(", ")}${vhosts.length > shownVHosts && ` and ${vhosts.length - shownVHosts} more`}</span>` : "no access";
+
 export const Users = () => html`
-    <h1>Users</h1>
-    <${Listing} source="users" id=${(u) => u.name} aside=${(reload) => html`<button type="button" class="main" onClick=${() => change(null, reload)}>Add a user</button>`} columns=${[
+    <h1>Users <${Place} /></h1>
+    <${Listing} source="users" parameters=${{ with_vhosts: true }} id=${(u) => u.name} aside=${(reload) => html`<button type="button" class="main" onClick=${() => change(null, reload)}>Add a user</button>`} columns=${[
       { name: "Name", key: "name", show: (u) => html`<a href=${link(["users", u.name])}>${u.name}</a>` },
       { name: "Tags", key: "tags", show: (u) => tagsOf(u).map((t) => html`<${Badge}>${t}<//> `) },
+      { name: "Virtual hosts", show: vhostsOf },
       { name: "Password", show: (u) => (u.password_hash ? "set" : html`<${Badge} is="warn">none<//>`) },
       { name: "Limits", show: (u) => html`<${Arguments} of=${u.limits} />` },
     ]} />`;
@@ -69,7 +78,9 @@ export function OneUser({ name: [name] }) {
   const permissions = usePage(path("users", name, "permissions"));
   const topics = usePage(path("users", name, "topic-permissions"), {}, "topic-");
   const [vhosts, unknown] = useVHosts();
-  if (!user) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
+  const { data: pair } = useWatched(closedReason.value && "standby");
+  const onStandby = pair?.local_users.includes(name) ? "allowed" : "refused"; // other users are copied from the primary
+  if (!user) return html`<h1>${name} <${Place} /></h1><${Trouble} error=${error} />`;
   const allow = (p) =>
     ask({
       title: p ? `Permissions for ${name} in ${p.vhost}` : `Set permissions for ${name}`,
@@ -117,27 +128,27 @@ export function OneUser({ name: [name] }) {
       action: async () => (await del(path("users", name)), go(["users"])),
     });
   return html`
-    <h1>${name} ${tagsOf(user).map((t) => html`<${Badge}>${t}<//> `)}</h1>
+    <h1>${name} ${tagsOf(user).map((t) => html`<${Badge}>${t}<//> `)} <${Place} /></h1>
     <${Trouble} error=${error || unknown} />
     <div class="tools">
-      <button type="button" onClick=${() => change(user, reload)}>Password and tags</button>
-      <button type="button" onClick=${limit}>Limits</button>
-      <button type="button" class="danger" onClick=${remove}>Delete</button>
+      <button type="button" data-standby=${onStandby} onClick=${() => change(user, reload)}>Password and tags</button>
+      <button type="button" data-standby=${onStandby} onClick=${limit}>Limits</button>
+      <button type="button" data-standby=${onStandby} class="danger" onClick=${remove}>Delete</button>
     </div>
     ${limits?.[0]?.usage && html`<${Section} title="Quotas"><${Limits} of=${limits[0]} /><//>`}
-    <${Section} title="Permissions" aside=${html`<button type="button" disabled=${!vhosts.length} onClick=${() => allow()}>Set permissions</button>`}>
+    <${Section} title="Permissions" aside=${html`<button type="button" data-standby=${onStandby} disabled=${!vhosts.length} onClick=${() => allow()}>Set permissions</button>`}>
       <${Paged} list=${permissions} by="virtual host" caption="Permissions" empty="This user has no access to any virtual host." columns=${[
         { name: "Virtual host", show: (p) => p.vhost },
         ...["configure", "write", "read"].map((right) => ({ name: `${right[0].toUpperCase()}${right.slice(1)} regexp`, show: (p) => html`<code>${p[right] || "(no access)"}</code>` })),
-        { name: "", show: (p) => html`<button type="button" onClick=${() => allow(p)}>Edit</button> <button type="button" class="danger" onClick=${() =>
+        { name: "", show: (p) => html`<button type="button" data-standby=${onStandby} onClick=${() => allow(p)}>Edit</button> <button type="button" data-standby=${onStandby} class="danger" onClick=${() =>
           destroy({ title: `Clear permissions for ${name} in ${p.vhost}`, name: p.vhost, what: "The user loses access to this virtual host. This also applies to open connections.", button: "Clear", command: ctl("clear_permissions", ...inVHost(p.vhost), name), action: async () => (await del(path("permissions", p.vhost, name)), permissions.reload()) })}>Clear</button>` },
       ]} />
     <//>
-    <${Section} title="Topic permissions" aside=${html`<button type="button" disabled=${!vhosts.length} onClick=${() => restrict()}>Set topic permissions</button>`}>
+    <${Section} title="Topic permissions" aside=${html`<button type="button" data-standby=${onStandby} disabled=${!vhosts.length} onClick=${() => restrict()}>Set topic permissions</button>`}>
       <${Paged} list=${topics} by="virtual host or exchange" at="topic-" caption="Topic permissions" empty="No topic permissions are set, so all routing keys are allowed." columns=${[
         { name: "Virtual host", show: (p) => p.vhost }, { name: "Exchange", show: (p) => p.exchange || "(default)" },
         { name: "Write regexp", show: (p) => html`<code>${p.write}</code>` }, { name: "Read regexp", show: (p) => html`<code>${p.read}</code>` },
-        { name: "", show: (p) => html`<button type="button" onClick=${() => restrict(p)}>Edit</button> <button type="button" class="danger" onClick=${() =>
+        { name: "", show: (p) => html`<button type="button" data-standby=${onStandby} onClick=${() => restrict(p)}>Edit</button> <button type="button" data-standby=${onStandby} class="danger" onClick=${() =>
           destroy({ title: "Clear topic permissions", name: p.exchange || "(default)", what: "The user will be able to use any routing key on this exchange.", button: "Clear", ...lift(p) })}>Clear</button>` },
       ]} />
     <//>`;

@@ -5,6 +5,7 @@ import { useWatched } from "../lib/watch.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Limits, limitSaver, quotas } from "../parts/limits.js";
+import { Place } from "../parts/place.js";
 import { Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 
@@ -41,7 +42,7 @@ export function VHosts() {
       action: limitSaver(path("vhost-limits", name), limitsOf(name), limitsAgain),
     });
   return html`
-    <h1>Virtual hosts</h1>
+    <h1>Virtual hosts <${Place} /></h1>
     <${Trouble} error=${unknown} />
     <${Listing} source="vhosts" id=${(v) => v.name} aside=${(reload) => html`<button type="button" class="main" onClick=${() => change(null, reload)}>Add a virtual host</button>`} columns=${[
       { name: "Name", key: "name", show: (v) => html`<a href=${link(["queues"], { vhost: v.name })}>${v.name}</a>${v.description && html`<small>${v.description}</small>`}` },

@@ -28,13 +28,6 @@ import { Badge, Node, Section } from "./small.js";
 /** @typedef {{verdict?: string, summary?: string, findings?: Finding[], unknown?: string[], silenced?: Finding[], notes?: string[]}} Diagnosis */
 
 /**
- * The report to show when there is no current one.
- * @param {string} reason
- * @returns {Diagnosis}
- */
-export const unavailable = (reason) => ({ verdict: "unknown", summary: "The report is unavailable", unknown: [reason] });
-
-/**
  * @param {{of: Diagnosis}} props
  * @returns {unknown}
  */
@@ -77,18 +70,18 @@ export const unavailableMessages = (vhost, name) =>
 
 /**
  * Shows a finding of any kind, from the fields that it has.
- * @param {{of: Finding}} props
+ * @param {{of: Finding, onItsPage?: boolean}} props On its queue's page, a finding has no heading and no link to that page.
  * @returns {unknown}
  */
-export const OneFinding = ({ of: f }) => html`<section class="finding ${f.silenced_by ? "silenced" : f.severity}">
+export const OneFinding = ({ of: f, onItsPage }) => html`<section class="finding ${f.silenced_by ? "silenced" : f.severity}">
   <header>
-    <h2>${f.summary}</h2><code>${f.kind}</code>
+    ${onItsPage ? html`<b class="grow">${f.summary}</b>` : html`<h2>${f.summary}</h2>`}<code>${f.kind}</code>
     ${f.silenced_by ? html`<${Badge}>silenced<//>` : html`<${Badge} is=${f.severity === "critical" ? "bad" : "warn"}>${f.severity}<//>`}
   </header>
   <dl>
     ${f.silenced_by && html`<dt>Policy</dt><dd>${f.silenced_by}</dd>`}
-    ${f.vhost && html`<dt>Virtual host</dt><dd>${f.vhost}</dd>`}
-    ${f.queue && html`<dt>Queue</dt><dd><a href=${link(["queues", f.vhost, f.queue])}>${f.queue}</a></dd>`}
+    ${!onItsPage && f.vhost && html`<dt>Virtual host</dt><dd>${f.vhost}</dd>`}
+    ${!onItsPage && f.queue && html`<dt>Queue</dt><dd><a href=${link(["queues", f.vhost, f.queue])}>${f.queue}</a></dd>`}
     ${f.exchange && html`<dt>Exchange</dt><dd><a href=${link(["exchanges", f.vhost, f.exchange])}>${f.exchange}</a></dd>`}
     ${f.link && html`<dt>Link</dt><dd>${may.monitor.value ? html`<a href="#/links">${f.link}</a>` : f.link}</dd>`}
     ${f.node && html`<dt>Node</dt><dd><${Node} name=${f.node} /></dd>`}

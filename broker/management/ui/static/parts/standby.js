@@ -1,10 +1,11 @@
 // The cluster's role in a pair of a primary and a standby.
 import { html } from "../lib/html.js";
-import { cluster } from "../lib/figures.js";
 import { bytes, duration, when } from "../lib/format.js";
 import { useWatched } from "../lib/watch.js";
 import { connected } from "../lib/live.js";
+import { may } from "../lib/session.js";
 import { Badge, Facts, Section, Trouble } from "./small.js";
+import { SwitchoverButton, SwitchoverProgress } from "./switchover.js";
 
 /**
  * The response of GET /api/standby. Unknown values are null.
@@ -24,13 +25,10 @@ import { Badge, Facts, Section, Trouble } from "./small.js";
 
 /**
  * Tells every user, on every page, why the cluster refuses clients and changes.
+ * @param {{reason?: string}} props
  * @returns {unknown}
  */
-export function StandbyBanner() {
-  /** @type {string | undefined} */
-  const reason = cluster.value.overview?.closed_reason;
-  return reason && html`<p class="trouble warn" role="status">Read-only: ${reason}</p>`;
-}
+export const StandbyBanner = ({ reason }) => reason && html`<p class="trouble warn" role="status">Read-only: ${reason}</p>`;
 
 /**
  * Shows the state of the pair. It shows no old values while the status cannot be read, because the lag would look too small.
@@ -39,7 +37,10 @@ export function StandbyBanner() {
 export function StandbyPanel() {
   const { data, error } = /** @type {{data?: StandbyStatus, error?: Error}} */ (useWatched("standby"));
   const trouble = error ?? (connected.value ? undefined : new Error("The state is unknown while the page reconnects."));
-  return html`<${Section} title="Warm standby"><${Trouble} error=${trouble} />${data && !trouble && html`<${Facts} of=${facts(data)} />`}<//>`;
+  const status = !trouble && data;
+  return html`<${Section} title="Warm standby" aside=${status && may.administer.value && html`<${SwitchoverButton} status=${status} />`}>
+    <${SwitchoverProgress} /><${Trouble} error=${trouble} />${status && html`<${Facts} of=${facts(status)} />`}
+  <//>`;
 }
 
 /** @type {Record<string, string>} */

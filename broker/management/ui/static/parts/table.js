@@ -6,6 +6,7 @@ import { route, adjust } from "../lib/route.js";
 import { query } from "../lib/api.js";
 import { saveList } from "../lib/save.js";
 import { useWatched } from "../lib/watch.js";
+import { useChosenColumns } from "./columns.js";
 import { Trouble, Empty } from "./small.js";
 import { count } from "../lib/format.js";
 
@@ -18,12 +19,15 @@ const kind = (c) => [c.number && "number", c.minor && "minor"].filter(Boolean).j
 const cell = (c, row, reload) => (c.show ? c.show(row, reload) : c.number ? count(row[c.key]) : row[c.key]);
 
 /**
- * columns: [{name, key: "what the broker sorts by", show: (row) => cell, number: true, minor: true}]
+ * columns: [{name, key: "what the broker sorts by", show: (row) => cell, number: true, minor: true, ascending: true (the first click sorts upward)}]
  * actions: [{name, run: (rows) => ...}] on the rows that are ticked, which need id(row).
  * parameters: further query parameters of the source.
  * stacked: on a phone, show each row as a card instead of scrolling sideways.
+ * dense: the name of a list with one line per row and a choice of columns. On a phone, its controls are behind one button.
  */
-export function Listing({ source, columns, id, actions = [], empty = "No items.", aside, by = "name", stacked, parameters }) {
+export function Listing({ source, columns: all, id, actions = [], empty = "No items.", aside, by = "name", stacked, dense, parameters }) {
+  const [columns, chooser] = useChosenColumns(dense, all);
+  const [open, setOpen] = useState(false);
   const q = route.value.query;
   const asked = { ...parameters, ...sought(), sort: q.sort, sort_reverse: q.down && "true" };
   const { data, error, reload } = usePage(source, asked);
@@ -32,14 +36,16 @@ export function Listing({ source, columns, id, actions = [], empty = "No items."
   useEffect(() => tick(new Set()), [source, q.page, q.name, q.sort]);
   const rows = data?.items || [];
   const chosen = rows.filter((r) => id && ticked.has(id(r)));
-  const sort = ({ key, number }) => adjust({ sort: key, down: (q.sort === key ? !q.down : number) ? "1" : "", page: "" }); // the most first
-  return html`<div class="listing ${stacked ? "stacked" : ""}">
+  const sort = ({ key, number, ascending }) => adjust({ sort: key, down: (q.sort === key ? !q.down : number && !ascending) ? "1" : "", page: "" }); // the most first
+  return html`<div class="listing ${stacked ? "stacked" : ""} ${dense ? "dense" : ""} ${open ? "open" : ""}">
     <div class="tools">
       <${Search} by=${by} />
       ${actions.map((a) => html`<button type="button" disabled=${!chosen.length} class=${a.danger ? "danger" : ""} onClick=${() => a.run(chosen, reload)}>${a.name}${chosen.length ? ` (${chosen.length})` : ""}</button>`)}
       <span class="grow" />
+      ${dense && html`<button type="button" class="options" aria-expanded=${open} onClick=${() => setOpen(!open)}><span class="wide">Columns</span><span class="narrow">Options</span></button>`}
       ${aside?.(reload)}
     </div>
+    ${open && chooser}
     <${Trouble} error=${error || unsaved} />
     <div class="scroll" tabindex="0" role="region" aria-label="List">
       <table>
@@ -58,7 +64,7 @@ export function Listing({ source, columns, id, actions = [], empty = "No items."
     </div>
     ${data && !rows.length && html`<${Empty}>${q.name ? nothing(by) : empty}<//>`}
     <${Pages} of=${data} />
-    ${rows.length > 0 && html`<div class="files">Export as ${["csv", "json"].map((as) => html`<button type="button" class="quiet" onClick=${() => saveList(source, asked, columns.map((c) => c.key).filter(Boolean), as).then(() => saved(), saved)}>${as.toUpperCase()}</button>`)}</div>`}
+    ${rows.length > 0 && html`<div class="files">Export as ${["csv", "json"].map((as) => html`<button type="button" class="quiet" onClick=${() => saveList(source, asked, all.map((c) => c.key).filter(Boolean), as).then(() => saved(), saved)}>${as.toUpperCase()}</button>`)}</div>`}
   </div>`;
 }
 
