@@ -48,7 +48,8 @@ function faint(scope) {
 function unreachable() {
   const clickable = "a[href], button, input, select, textarea, label, [role=option]";
   const named = (e) => e.labels?.length || e.getAttribute("aria-label") || e.textContent.trim();
-  const found = [...document.querySelectorAll("#app *")].filter((e) => (e.matches(clickable) ? e.tabIndex < 0 && !e.matches("label, [role=option]") : getComputedStyle(e).cursor === "pointer" && !e.closest(clickable)));
+  const byArrows = (e) => e.closest(".message-table tbody")?.parentElement.querySelector('.toggle[tabindex="0"]'); // Tab reaches one row, and the arrow keys the others
+  const found = [...document.querySelectorAll("#app *")].filter((e) => (e.matches(clickable) ? e.tabIndex < 0 && !e.matches("label, [role=option]") && !byArrows(e) : getComputedStyle(e).cursor === "pointer" && !e.closest(clickable)));
   const nameless = [...document.querySelectorAll("a[href], button, input, textarea, select")].filter((e) => !named(e));
   return [...found, ...nameless].map((e) => e.outerHTML.slice(0, 60));
 }
@@ -95,7 +96,7 @@ export async function forAll(tab, name) {
 export async function walk(tab, name) {
   const left = () => tab.evaluate(() => [...window.unseen].filter((e) => e.isConnected && !e.disabled).map((e) => e.outerHTML.slice(0, 80)));
   await tab.evaluate(() => {
-    const usable = document.querySelectorAll(`main :is(a[href], button, input, select, textarea, [tabindex="0"])`);
+    const usable = document.querySelectorAll(`main :is(a[href], button, input, select, textarea, [tabindex="0"]):not(.message-table [tabindex="-1"])`);
     window.unseen = new Set([...usable].filter((e) => !e.disabled && e.checkVisibility()));
     document.addEventListener("focusin", ({ target: e }) => getComputedStyle(e).outlineStyle !== "none" && window.unseen.delete(e));
     document.getElementById("main").focus();

@@ -262,7 +262,7 @@ await test("messages_are_turned_and_searched", async () => {
   await see("letter 25.");
   await page.getByRole("button", { name: "Previous" }).click();
   await see("letter 1.");
-  const first = (text) => page.locator(".message pre").first().getByText(text, { exact: true }).waitFor();
+  const first = (text) => page.locator(".message").first().getByText(text, { exact: true }).waitFor();
   await page.getByLabel("Start at message").fill("7");
   await page.keyboard.press("Enter");
   await first("letter 7.");
@@ -329,7 +329,7 @@ await test("messages_that_are_held_or_dead_are_found", async () => {
   await page.getByRole("button", { name: "Requeue all" }).click();
   await see("warrenctl requeue_messages --dead-lettered lost", dialog);
   await dialog.getByRole("button", { name: "Requeue" }).click();
-  await see("No messages.");
+  await see("No dead letters are pending.");
   await holder.close();
   await api("DELETE", "queues/%2F/lost");
 });

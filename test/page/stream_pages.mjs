@@ -85,7 +85,7 @@ async function processMessage(stream, name, offset) {
 
 const button = (scope, name) => scope.getByRole("button", { name, exact: true });
 const figure = (page, name) => page.locator(".figure", { has: page.getByText(name, { exact: true }) }).locator("dd").first().innerText();
-const offsets = async (page) => (await page.locator(".message header > b").allInnerTexts()).map((text) => Number(text.replace("Offset ", "")));
+const offsets = async (page) => (await page.locator(".message .toggle").allInnerTexts()).map(Number);
 const sequence = (from, to) => Array.from({ length: Math.abs(to - from) + 1 }, (_, i) => from + i * Math.sign(to - from));
 const shows = (page, from, to) => eventually(async () => assert.deepEqual(await offsets(page), sequence(from, to)));
 const enter = async (input, text) => (await input.fill(text), input.press("Enter"));
@@ -223,7 +223,7 @@ await test("unknown_lag_is_a_gap_and_missed_messages_are_shown", "streams/%2F/cl
 
 await test("a_stream_is_browsed_by_offset", "streams/%2F/clicks?tab=messages", async (page) => {
   await shows(page, 99, 80);
-  assert.deepEqual(await page.locator("main button").allInnerTexts(), ["Publish", "Pause", "Delete", "Newer", "Older", "Reload"]);
+  assert.deepEqual(await page.locator("main button:not(.toggle)").allInnerTexts(), ["Publish", "Pause", "Delete", "Newer", "Older", "Reload", "Columns"]);
   assert(await button(page, "Newer").isDisabled());
   await button(page, "Older").click();
   await shows(page, 79, 60);
@@ -244,7 +244,7 @@ await test("a_stream_is_browsed_by_offset", "streams/%2F/clicks?tab=messages", a
   await shows(page, 30, 49);
   await page.reload();
   await shows(page, 30, 49);
-  assert.equal(await page.locator(".message pre").first().innerText(), "message 30.");
+  assert.equal(await page.locator(".message td:last-child").first().innerText(), "message 30.");
 });
 
 await test("messages_in_segment_files_keep_their_times", "streams", async (page) => {
@@ -284,6 +284,7 @@ await test("json_and_amqp_1_0_bodies_are_readable", "streams", async (page) => {
   client.close();
   await page.goto(`${url}/#/streams/%2F/bodies?tab=messages&start=oldest`);
   await shows(page, 0, 3);
+  for (const offset of sequence(0, 3)) await button(page, `Offset ${offset}`).click();
   const [message, text] = [(i) => page.locator(".message").nth(i), (i) => page.locator(".message pre").nth(i).textContent()];
   assert.equal(await text(0), '{\n  "id": 12345678901234567890,\n  "price": 1.10,\n  "tags": [],\n  "note": "a\\", {b}: <img src=x>"\n}');
   assert.equal(await text(1), "Please pay <i>invoice</i> 17");

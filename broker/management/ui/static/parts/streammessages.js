@@ -5,7 +5,8 @@ import { count } from "../lib/format.js";
 import { poll } from "../lib/poll.js";
 import { adjust, route } from "../lib/route.js";
 import { isFiltered, pageBefore, pageFrom, pageSize } from "../lib/streampages.js";
-import { Message, filters } from "./messages.js";
+import { Filter, Input, currentFilter } from "./messagefilter.js";
+import { MessageTable } from "./messagetable.js";
 import { Badge, Empty, Section, Trouble } from "./small.js";
 
 /**
@@ -24,8 +25,6 @@ const tailSearches = 5000; // offsets per second, with a filter
 
 /** @param {Stream} q */
 const sourceOf = (q) => path("warren", "queues", q.vhost, q.name, "messages");
-
-const currentFilter = () => Object.fromEntries(Object.entries(route.value.query).filter(([word, value]) => Object.hasOwn(filters, word) && value));
 
 /** @param {Stream} q @param {AbortSignal} signal @returns {Reader} */
 function readerOf(q, signal) {
@@ -62,24 +61,6 @@ async function loadPage(q, r) {
 /** @param {Record<string, string | number>} changes */
 const restart = (changes) => adjust({ from: "", before: "", ...changes });
 
-function Filter() {
-  const filter = currentFilter();
-  const [by, setBy] = useState(Object.keys(filter)[0] ?? "text");
-  /** @param {Change} e */
-  const choose = ({ target: { value } }) => (setBy(value), filter[by] && restart({ [by]: "", [value]: filter[by] }));
-  return html`
-    <label class="inline">Filter by <select onChange=${choose}>${Object.entries(filters).map(([word, text]) => html`<option value=${word} selected=${word === by}>${text}</option>`)}</select></label>
-    <${Input} type="search" class="search" aria-label="Filter value" placeholder=${by === "header" ? "name=value" : "Filter value"} value=${filter[by]} set=${(/** @type {string} */ v) => restart({ [by]: v })} />`;
-}
-
-/** An input that keeps what is being typed while the page updates.
- * @param {{value?: string, set: (value: string) => void}} props */
-function Input({ value = "", set, ...attributes }) {
-  const box = useRef();
-  useEffect(() => void (box.current.value !== value && (box.current.value = value)), [value]);
-  return html`<input ref=${box} ...${attributes} onChange=${(/** @type {Change} */ e) => set(e.target.value)} />`;
-}
-
 /** The address has the time in UTC, so that it means the same everywhere.
  * @param {string} [time] */
 function localTime(time = "") {
@@ -97,9 +78,6 @@ function Start() {
     ${start === "time" && html`<${Input} type="datetime-local" step="1" aria-label="Time" value=${localTime(time)}
       set=${(/** @type {string} */ v) => Date.parse(v) >= 0 && restart({ time: new Date(v).toISOString() })} />`}`;
 }
-
-/** @param {{q: Stream, messages: Page["messages"]}} props */
-const List = ({ q, messages }) => messages.map((m) => html`<${Message} key=${m.offset} m=${m} source=${sourceOf(q)} />`);
 
 /** @param {{q: Stream}} props */
 export function StreamMessages({ q }) {
@@ -119,15 +97,13 @@ export function StreamMessages({ q }) {
   const older = html`<button type="button" disabled=${!(page?.from > (q.first_offset ?? Infinity))} onClick=${() => restart({ before: page.from })}>Older</button>`;
   const newer = html`<button type="button" disabled=${!(page?.to <= (q.committed_offset ?? -1))} onClick=${() => restart({ from: page.to })}>Newer</button>`;
   const covered = page?.to > page?.from && `${filtered ? "Searched offsets" : "Offsets"} ${count(page.from)} to ${count(page.to - 1)}, ${newestFirst ? "newest" : "oldest"} first`;
-  return html`<${Section} title="Messages">
-    <div class="tools"><${Start} /><${Filter} /></div>
-    <div class="tools">
+  return html`<${Section} title="Messages" aside=${html`<${Start} /><${Filter} change=${restart} />`}>
+    <${Trouble} error=${error} />
+    <${MessageTable} stream source=${sourceOf(q)} messages=${page && (newestFirst ? [...page.messages].reverse() : page.messages)}>
       <span class="empty grow" role="status">${slow ? "Loading…" : covered}</span>
       ${newestFirst ? [newer, older] : [older, newer]}
       <button type="button" onClick=${() => (restart({}), refresh(refreshes + 1))}>Reload</button>
-    </div>
-    <${Trouble} error=${error} />
-    ${page && html`<${List} q=${q} messages=${newestFirst ? [...page.messages].reverse() : page.messages} />`}
+    <//>
     ${page?.messages.length === 0 && html`<${Empty}>${covered && filtered ? "No matches at these offsets." : "No messages at this position."}<//>`}
     ${!page && !error && asked.start && !asked[asked.start] && asked.start !== "oldest" && html`<${Empty}>Enter the ${asked.start === "time" ? "time" : "offset"} to start at.<//>`}
   <//>`;
@@ -144,8 +120,8 @@ async function advance({ messages, skipped, next }, r) {
   return { messages: [...page.messages.reverse(), ...messages].slice(0, tailKeeps), skipped: skipped + from - wanted, next: page.to };
 }
 
-/** @param {{q: Stream, paused: boolean}} props */
-function TailMessages({ q, paused }) {
+/** @param {{q: Stream, paused: boolean, children: unknown}} props children are the controls above the table */
+function TailMessages({ q, paused, children }) {
   const [{ tail, error }, set] = useState({ tail: { messages: [], skipped: 0 } });
   const current = useRef();
   current.current = q;
@@ -160,19 +136,18 @@ function TailMessages({ q, paused }) {
   return html`
     <${Trouble} error=${error} />
     ${tail.skipped > 0 && html`<p class="trouble warn" role="status">The tail has skipped ${count(tail.skipped)} offsets to keep up. The Messages tab has all messages.</p>`}
-    <${List} q=${q} messages=${tail.messages} />
+    <${MessageTable} stream tail source=${sourceOf(q)} messages=${tail.messages}>${children}<//>
     ${!tail.messages.length && html`<${Empty}>Waiting for messages.<//>`}`;
 }
 
 /** @param {{q: Stream}} props */
 export function LiveTail({ q }) {
   const [paused, pause] = useState(false);
-  return html`<${Section} title="Live tail" aside=${html`<${Badge} is=${paused ? "warn" : "ok"}>${paused ? "paused" : "following"}<//>`}>
-    <div class="tools">
+  return html`<${Section} title="Live tail" aside=${html`<${Filter} change=${restart} />`}>
+    <${TailMessages} key=${JSON.stringify(currentFilter())} q=${q} paused=${paused}>
       <button type="button" class=${paused ? "main" : ""} onClick=${() => pause(!paused)}>${paused ? "Resume" : "Pause"} the tail</button>
-      <${Filter} />
-      <span class="empty">Keeps the last ${tailKeeps} messages, newest first.</span>
-    </div>
-    <${TailMessages} key=${JSON.stringify(currentFilter())} q=${q} paused=${paused} />
+      <${Badge} is=${paused ? "warn" : "ok"}>${paused ? "paused" : "following"}<//>
+      <span class="empty grow">Keeps the last ${tailKeeps} messages, newest first.</span>
+    <//>
   <//>`;
 }
