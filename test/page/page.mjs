@@ -1441,7 +1441,7 @@ await test("why_messages_stay_is_said_where_nobody_leads_their_queue", async () 
   const reader = await open("light");
   const queue = { name: "lost", vhost: "/", type: "quorum", durable: true, arguments: {}, members: ["n3"], online: [], state: "down" }; // nobody can tell how long it is
   const message = { number: 1, state: "ready", exchange: "", routing_key: "lost", published_at: 1, payload_bytes: 5, payload: "hello", properties: {} };
-  await pretend(reader, (watch) => ({ status: 200, body: watch.includes("/messages") ? { messages: [message], next: null } : queue }));
+  await pretend(reader, (watch) => ({ status: 200, body: watch.includes("/messages") ? { messages: [message], next: null } : watch.startsWith("/api/queues/") ? queue : [] }));
   const reason = "queue temporarily unavailable";
   await reader.route("**/messages/delete", (route) => route.fulfill({ status: 503, json: { reason } }));
   await reader.goto(`${url}/#/queues/%2F/lost?tab=messages`);
