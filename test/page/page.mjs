@@ -262,7 +262,7 @@ await test("messages_are_turned_and_searched", async () => {
   await see("letter 25.");
   await page.getByRole("button", { name: "Previous" }).click();
   await see("letter 1.");
-  const first = (text) => page.locator(".message pre").first().getByText(text, { exact: true }).waitFor();
+  const first = (text) => page.locator(".message").first().getByText(text, { exact: true }).waitFor();
   await page.getByLabel("Start at message").fill("7");
   await page.keyboard.press("Enter");
   await first("letter 7.");
@@ -329,7 +329,7 @@ await test("messages_that_are_held_or_dead_are_found", async () => {
   await page.getByRole("button", { name: "Requeue all" }).click();
   await see("warrenctl requeue_messages --dead-lettered lost", dialog);
   await dialog.getByRole("button", { name: "Requeue" }).click();
-  await see("No messages.");
+  await see("No dead letters are pending.");
   await holder.close();
   await api("DELETE", "queues/%2F/lost");
 });
@@ -1441,7 +1441,7 @@ await test("why_messages_stay_is_said_where_nobody_leads_their_queue", async () 
   const reader = await open("light");
   const queue = { name: "lost", vhost: "/", type: "quorum", durable: true, arguments: {}, members: ["n3"], online: [], state: "down" }; // nobody can tell how long it is
   const message = { number: 1, state: "ready", exchange: "", routing_key: "lost", published_at: 1, payload_bytes: 5, payload: "hello", properties: {} };
-  await pretend(reader, (watch) => ({ status: 200, body: watch.includes("/messages") ? { messages: [message], next: null } : queue }));
+  await pretend(reader, (watch) => ({ status: 200, body: watch.includes("/messages") ? { messages: [message], next: null } : watch.startsWith("/api/queues/") ? queue : [] }));
   const reason = "queue temporarily unavailable";
   await reader.route("**/messages/delete", (route) => route.fulfill({ status: 503, json: { reason } }));
   await reader.goto(`${url}/#/queues/%2F/lost?tab=messages`);
