@@ -167,15 +167,42 @@ func (c *Client) Publish(m *Message) (routed bool, err error) {
 		Message:  queue.Message{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body},
 		Reliable: true, Mandatory: true, FailOnQuota: true,
 	}
-	if p.View, err = message.Parse(m.Properties); err == nil {
-		err = c.session.Route(c.ctx, &p)
+	return c.publish(&p, func() {})
+}
+
+// Requeue is like Publish, but stores a copy of a stored message in one queue, as an operator's move does. It makes the checks of a publish
+// to that queue through the default exchange. The copy keeps its exchange, routing key and properties, and is never dropped as a duplicate.
+func (c *Client) Requeue(to string, m *queue.Message) (routed bool, err error) {
+	pieces, err := wire.SplitProperties(m.Properties)
+	if err != nil {
+		return false, err
+	}
+	for _, name := range []string{"CC", "BCC", "x-deliver-at"} { // these took effect when the message was first published
+		pieces.DropHeader(name)
+	}
+	p := core.Publication{Message: queue.Message{RoutingKey: to, Body: m.Body}, Reliable: true, Mandatory: true, FailOnQuota: true}
+	if p.Message.Properties, err = pieces.Join(nil); err != nil {
+		return false, err
+	}
+	return c.publish(&p, func() {
+		stored := &p.Message
+		stored.Exchange, stored.RoutingKey, stored.Properties = m.Exchange, m.RoutingKey, m.Properties
+		stored.Extensions, stored.Died, stored.DuplicateCheck = m.Extensions, m.Died, queue.NeverDuplicate()
+	})
+}
+
+// publish routes p, calls amend, and waits for the confirm.
+func (c *Client) publish(p *core.Publication, amend func()) (routed bool, err error) {
+	if p.View, err = message.Parse(p.Message.Properties); err == nil {
+		err = c.session.Route(c.ctx, p)
 	}
 	if err != nil {
 		c.client.CountRefusedPublish(err, 1)
 	}
 	if err == nil {
 		routed = !p.Returned()
-		err = c.session.Publish(c.ctx, &p, 1)
+		amend()
+		err = c.session.Publish(c.ctx, p, 1)
 	}
 	c.client.Flush()
 	if errors.Is(err, core.ErrNoLease) && c.ctx.Err() == nil {

@@ -27,7 +27,10 @@ var rewrite = flag.Bool("update", false, "write the answers of today into testda
 const recordedAnswers = "testdata/answers.json"
 
 // unrecorded lists the routes that stream their response or have their own test.
-var unrecorded = []string{"/api/warren/vhosts/{vhost}/amqp", sse.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
+var unrecorded = []string{
+	"/api/warren/vhosts/{vhost}/amqp", sse.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective",
+	"/api/warren/queues/{vhost}/{queue}/messages/edit",
+}
 
 // refusing lists the routes whose example request is expected to fail.
 var refusing = []string{

@@ -178,6 +178,10 @@ func (s *Server) messageRoutes(defs api.Catalog) []api.Route {
 		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
 		(&messages.Tunnel{Defs: defs, Attacher: attacher}).Routes(),
 		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory}).Routes(),
+		(&messages.Editor{
+			Browser: &messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Memory: cfg.Core.Memory},
+			Client:  &messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory},
+		}).Routes(),
 		messages.NewRouteExplainer(defs).Routes(),
 		s.finder.Routes(),
 		(&mqtt.API{

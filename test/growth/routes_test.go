@@ -95,6 +95,9 @@ var recipes = []recipe{
 	{match: `/route$`, names: "exchange=amq.topic", query: "routing_key=work.now"},
 	{match: `^GET /api/warren/messages/`, query: "message_id=absent"},
 	{match: `^GET /api/warren/queues/.*/messages$`, names: "queue=backlog", query: "limit=5"},
+	{match: `/messages/deaths$`, names: "queue=backlog", query: "limit=5"},
+	// The queue has no such message. An edit reads and publishes one message, like the routes above.
+	{match: `/messages/edit$`, names: "queue=backlog", body: `{"number":1,"published_at":1}`, refused: 404},
 	{match: `/queues/.*/messages/move$`, names: "queue=work", body: selection + `,"to":{"queue":"backlog"}}`, prepare: (*site).addWork},
 	{match: `/queues/.*/messages/`, names: "queue=work", body: selection + `}`, prepare: (*site).addWork},
 	{match: `^POST /api/warren/exchanges/.*/move$`, names: "exchange=delays", body: selection + `,"to":{"queue":"backlog"}}`, prepare: (*site).addDelayed},

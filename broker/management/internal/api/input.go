@@ -233,6 +233,9 @@ var QueryParameters = map[string]parameter{
 	"node_stats_age":      {"integer", "Period to return samples of node statistics for, in seconds."},
 	"node_stats_incr":     {"integer", "Interval between samples of node statistics, in seconds."},
 
+	"death_reason": {"string", "Returns only the messages that were last dead-lettered for this reason."},
+	"death_queue":  {"string", "Returns only the messages that were last dead-lettered by this queue."},
+
 	"type":         {"string", "The value offset returns only stored offsets, and writer only publishing IDs."},
 	"time":         {"integer", "A time in milliseconds since 1970."},
 	"topic_filter": {"string", "Returns only the topics that match this MQTT topic filter."},

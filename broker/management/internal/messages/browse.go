@@ -38,6 +38,10 @@ func (s *Browser) Routes() []api.Route {
 			Tag:   api.Management, VHost: api.VHostAccess, Handler: s.browseMessages, Query: api.Browsing, Response: browsedJSON{},
 		},
 		{
+			Match: "GET /api/warren/queues/{vhost}/{queue}/messages/deaths", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.countDeaths, Query: "after limit", Response: deathsJSON{},
+		},
+		{
 			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/delete /api/warren/exchanges/{vhost}/{exchange}/messages/delete",
 			Tag:   api.Management, VHost: api.VHostAccess,
 			Handler: s.operateMessages("delete"), Selects: true, Body: operateBody, Response: operatedJSON{},
@@ -248,9 +252,6 @@ func next(n uint64) *uint64 {
 	return &n
 }
 
-// operateTime limits the search for messages to move or delete by filter. On timeout, only the messages found so far are affected.
-const operateTime = 3 * time.Second
-
 // operateMessages deletes, moves or requeues messages. The request selects them by number or by filter.
 func (s *Browser) operateMessages(what string) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -264,7 +265,8 @@ func (s *Browser) operateMessages(what string) api.Handler {
 		}
 		o, reason := operationOf(f)
 		search, invalid := searchOf(f)
-		if reason = cmp.Or(reason, invalid); reason == "" {
+		dryRun, notBoolean := f.Bool("dry_run")
+		if reason = cmp.Or(reason, invalid, notBoolean); reason == "" {
 			switch what {
 			case "move":
 				o.To, reason = destinationOf(f)
@@ -280,9 +282,20 @@ func (s *Browser) operateMessages(what string) api.Handler {
 				return err
 			}
 		}
-		var more uint64
+		if dryRun {
+			return s.preview(w, r, &q, o, search)
+		}
+		var more, held uint64
 		if o.Numbers == nil {
-			if o.Numbers, more, err = s.find(r.Context(), q.ID, search, o.Letters); err != nil {
+			o.Numbers = []uint64{}
+			more, err = s.find(r.Context(), q.ID, search, o.Letters, func(m *leader.Browsed) {
+				if !m.Held {
+					o.Numbers = append(o.Numbers, m.Number)
+				} else if search.through > 0 { // like a list of numbers, the selection is a fixed set, so the result accounts for all of it
+					held++
+				}
+			})
+			if err != nil {
 				return err
 			}
 		}
@@ -294,7 +307,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			return err
 		}
 		s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done)
-		return api.Reply(w, operatedJSON{done.Done, done.Held, done.Failed, done.Cause, next(more)})
+		return api.Reply(w, operatedJSON{done.Done, done.Held + held, done.Failed, done.Cause, next(more)})
 	}
 }
 
@@ -395,52 +408,7 @@ func destinationOf(f spec.Object) (*leader.Destination, string) {
 	return &leader.Destination{Queue: queue, Exchange: exchange, Key: key, HasKey: to["routing_key"] != nil}, ""
 }
 
-// messageSearch selects up to limit messages that match a filter, starting after a given message number.
-type messageSearch struct {
-	filter string
-	after  uint64
-	limit  int
-}
-
-func searchOf(f spec.Object) (search messageSearch, reason string) {
-	limit, limited := f.Int("limit")
-	after, resumed := f.Int("after")
-	switch {
-	case f["limit"] != nil && (!limited || limit < 1):
-		return search, "limit must be a positive integer"
-	case f["after"] != nil && (!resumed || after < 0):
-		return search, "after must be 0 or a positive integer"
-	case f["numbers"] != nil && (limited || resumed):
-		return search, "limit and after apply only to a filter, not to numbers"
-	case !limited || limit > leader.MaxOperated:
-		limit = leader.MaxOperated
-	}
-	filter, reason := encodeFilter(spec.ObjectOf(f["filter"]))
-	return messageSearch{filter, uint64(after), int(limit)}, reason
-}
-
-// find returns the selected message numbers and a cursor for continuing the search. The cursor is 0 when the search is complete.
-func (s *Browser) find(ctx context.Context, id queue.ID, search messageSearch, deadLettered bool) (numbers []uint64, more uint64, err error) {
-	numbers, more = []uint64{}, search.after
-	for end := time.Now().Add(operateTime); ; {
-		request := leader.Browse{After: more, Limit: search.limit - len(numbers), Letters: deadLettered}
-		found, err := s.Store.Browse(ctx, id, request, search.filter)
-		if err != nil {
-			return nil, 0, err
-		}
-		for i := range found.Messages {
-			if !found.Messages[i].Held {
-				numbers = append(numbers, found.Messages[i].Number)
-			}
-		}
-		more = found.Next
-		if more == 0 || len(numbers) >= search.limit || time.Now().After(end) {
-			return numbers, more, nil
-		}
-	}
-}
-
-const operateBody = "numbers:array filter:object state:string limit:integer after:integer"
+const operateBody = "numbers:array filter:object state:string limit:integer after:integer through:integer dry_run:boolean"
 
 func (m browsedMessage) MarshalJSON() ([]byte, error) {
 	type plain browsedMessage

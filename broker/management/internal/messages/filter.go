@@ -2,6 +2,7 @@ package messages
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -20,7 +21,20 @@ const (
 	filterKey    = "routing_key" // the routing key equals the value
 	filterHeader = "header"      // "name": the header exists; "name=value": the header has that value
 	filterText   = "text"        // the payload contains the value
+
+	filterReason = "death_reason" // the message was last dead-lettered for this reason
+	filterSource = "death_queue"  // the message was last dead-lettered by this queue
 )
+
+var filterWords = []string{filterKey, filterHeader, filterText, filterReason, filterSource}
+
+func unknownFilter(word string) string {
+	return fmt.Sprintf("unknown message filter %q; use routing_key, header, text, death_reason or death_queue", spec.Truncate(word))
+}
+
+// filterEditable selects the messages that are stored only in the form of AMQP 0-9-1. Only the leader can tell, because it converts the
+// messages that it lists. Clients cannot use this filter.
+const filterEditable = "editable"
 
 // filterEmptyKey is how a filter sent to another node selects an empty routing key. Earlier releases would read an empty routing_key as
 // "any key" and select every message. They do not know this name, so they reject the filter instead.
@@ -31,8 +45,8 @@ func encodeFilter(filter map[string]any) (encoded, reason string) {
 	words := url.Values{}
 	for _, word := range slices.Sorted(maps.Keys(filter)) {
 		switch value, isString := filter[word].(string); {
-		case word != filterKey && word != filterHeader && word != filterText:
-			return "", fmt.Sprintf("unknown message filter %q; use routing_key, header or text", spec.Truncate(word))
+		case !slices.Contains(filterWords, word):
+			return "", unknownFilter(word)
 		case !isString:
 			return "", "the filter " + word + " must be a string"
 		case word == filterKey && value == "":
@@ -51,7 +65,7 @@ func encodeFilter(filter map[string]any) (encoded, reason string) {
 // filterInQuery is like encodeFilter, but reads the filter from query parameters.
 func filterInQuery(query url.Values) (encoded, reason string) {
 	filter := make(map[string]any)
-	for _, word := range []string{filterKey, filterHeader, filterText} {
+	for _, word := range filterWords {
 		if query.Has(word) {
 			filter[word] = query.Get(word)
 		}
@@ -66,16 +80,29 @@ func Match(filter string) (func(*queue.Message) bool, error) {
 		return nil, err
 	}
 	for word := range words {
-		if word != filterKey && word != filterHeader && word != filterText && word != filterEmptyKey {
-			return nil, fmt.Errorf("unknown message filter %q; use routing_key, header or text", word)
+		if !slices.Contains(filterWords, word) && word != filterEmptyKey && word != filterEditable {
+			return nil, errors.New(unknownFilter(word))
 		}
 	}
 	key, text := words.Get(filterKey), []byte(words.Get(filterText))
 	header, value, valued := strings.Cut(words.Get(filterHeader), "=")
 	anyKey, anyHeader := !words.Has(filterKey) && !words.Has(filterEmptyKey), !words.Has(filterHeader)
+	died, anyForm := death{Reason: words.Get(filterReason), Queue: words.Get(filterSource)}, !words.Has(filterEditable)
 	return func(m *queue.Message) bool {
-		return (anyKey || m.RoutingKey == key) && bytes.Contains(m.Body, text) && (anyHeader || hasHeader(m, header, value, valued))
+		return (anyKey || m.RoutingKey == key) && bytes.Contains(m.Body, text) && (anyHeader || hasHeader(m, header, value, valued)) &&
+			(died == death{} || diedAs(m, died)) && (anyForm || isEditable(m))
 	}, nil
+}
+
+// diedAs reports whether the latest death of m has the fields of want that are not empty.
+func diedAs(m *queue.Message, want death) bool {
+	d, died := latestDeath(m)
+	return died && (want.Reason == "" || want.Reason == d.Reason) && (want.Queue == "" || want.Queue == d.Queue)
+}
+
+func isEditable(m *queue.Message) bool {
+	_, mqtt := m.Extensions.Get(queue.ExtensionMQTT)
+	return !mqtt && !format10.Is(m)
 }
 
 func hasHeader(m *queue.Message, name, want string, valued bool) bool {

@@ -23,14 +23,20 @@ const (
 	memoryTimeout = 5 * time.Second
 )
 
-// publishWithMemory publishes a message once the node's memory budget has room for the request.
-func (s *Client) publishWithMemory(w http.ResponseWriter, r *http.Request, p api.Params) error {
+// withMemory returns a handler that publishes a message once the node's memory budget has room for the request.
+func (s *Client) withMemory(publish api.Handler) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		return s.publishWithMemory(w, r, p, publish)
+	}
+}
+
+func (s *Client) publishWithMemory(w http.ResponseWriter, r *http.Request, p api.Params, publish api.Handler) error {
 	size, err := s.requestSize(r)
 	if err != nil {
 		return err
 	}
 	if s.Memory == nil || size <= smallRequestBytes {
-		return s.publishMessage(w, r, p)
+		return publish(w, r, p)
 	}
 	deadline, _ := r.Context().Deadline()
 	if err := http.NewResponseController(w).SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
@@ -40,7 +46,7 @@ func (s *Client) publishWithMemory(w http.ResponseWriter, r *http.Request, p api
 	granted := awaitBuffer(r, buffer, requestCopies*size)
 	defer buffer.Close()
 	if granted {
-		return s.publishMessage(w, r, p)
+		return publish(w, r, p)
 	}
 	buffer.Close()
 	if _, err := io.Copy(io.Discard, r.Body); err != nil { // most clients read the response only after sending the whole body

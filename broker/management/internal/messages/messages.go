@@ -1,4 +1,4 @@
-// Package messages serves individual messages: publishing, getting, browsing and scheduling.
+// Package messages serves individual messages: publishing, getting, browsing, editing and scheduling.
 package messages
 
 import (
@@ -47,7 +47,7 @@ func (s *Client) Routes() []api.Route {
 		{
 			Match: "POST /api/exchanges/{vhost}/{exchange}/publish /api/exchanges/{vhost}//publish",
 			Tag:   api.Management, VHost: api.VHostAccess,
-			Handler: s.publishWithMemory, Body: "routing_key:string! properties:object! payload:string! payload_encoding:string!",
+			Handler: s.withMemory(s.publishMessage), Body: "routing_key:string! properties:object! payload:string! payload_encoding:string!",
 			Nested: map[string]string{"properties": propertyNames}, Response: map[string]bool{},
 		},
 	}
