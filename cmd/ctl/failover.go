@@ -147,8 +147,11 @@ func promote(c *call, force, allowIncomplete bool) error {
 	if request.AllowIncomplete && refusedWith(err, http.StatusBadRequest) != nil {
 		return outcomeFailure(exitUnavailable, "This node runs a release without --allow-incomplete. Upgrade it first.", &before)
 	}
-	if err != nil || c.dryRun {
+	if err != nil {
 		return err
+	}
+	if c.dryRun {
+		return previewPromotion(c, before)
 	}
 	text := "This cluster is the primary, and accepts clients."
 	if before.Role == roleStandby {
@@ -162,6 +165,20 @@ func promote(c *call, force, allowIncomplete bool) error {
 		"Shovels and federation upstreams are paused. Start them with resume_shovel and resume_federation_upstream.",
 		"When the other cluster is fenced, run failback there. It brings over the messages that this cluster lacks, if any.",
 	}))
+}
+
+// previewPromotion describes the effects of a promotion that has passed its checks.
+func previewPromotion(c *call, s standby.Status) error {
+	var effects []string
+	if s.Role == roleStandby {
+		effects = append(effects, "Recovery point: "+describePoint(s), "Lag: "+known(s.LagSeconds, formatSeconds),
+			"Shovels and federation upstreams would be paused.")
+	}
+	effects = append(effects, "The other cluster would be fenced as soon as the two reach each other. Until then, BOTH can accept clients.")
+	if s.Role == roleStandby && s.State == standby.Following {
+		effects = append(effects, "This standby is still following its primary. Use switchover, which loses nothing.")
+	}
+	return c.wouldDo("make this cluster the primary, and open it to clients:"+bullets(effects), row{"status": s})
 }
 
 // becomePrimary posts a request that promotes the cluster. A request that fails may still take effect, so the outcome is then taken from

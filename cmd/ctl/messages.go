@@ -19,6 +19,8 @@ type selection struct {
 	key, header, text             string
 	dead, unacknowledged, delayed bool
 	numbers                       []uint
+	reason, source                string // of the latest dead-lettering
+	through                       uint64
 
 	// emptyKey selects messages with an empty routing key. The tool filters them on the client side,
 	// because nodes of earlier releases treat an empty key as "any key".
@@ -30,7 +32,7 @@ type selection struct {
 const pageMessages = 500
 
 // selectionHelp is the help text shared by all commands that change selected messages.
-const selectionHelp = "Use the options to select messages; a message must match all of them. --dry-run counts the selected messages. " +
+const selectionHelp = "Use the options to select messages; a message must match all of them. --dry-run makes the checks and counts the messages. " +
 	"Without a selection, the command applies to all ready messages. It always skips unacknowledged messages."
 
 func (s *selection) flags(f *pflag.FlagSet) {
@@ -38,13 +40,16 @@ func (s *selection) flags(f *pflag.FlagSet) {
 	f.StringVar(&s.key, "routing-key", "", "select messages with this routing key, which may be empty")
 	f.StringVar(&s.header, "header", "", "select messages with this header, given as name or name=value")
 	f.StringVar(&s.text, "text", "", "select messages whose payload contains this text")
+	f.StringVar(&s.reason, "death-reason", "", "select messages that were last dead-lettered for this reason: rejected, expired, maxlen or delivery_limit")
+	f.StringVar(&s.source, "death-queue", "", "select messages that were last dead-lettered by this queue")
+	f.Uint64Var(&s.through, "through", 0, "select only messages up to this number, to leave out later arrivals")
 	f.BoolVar(&s.dead, "dead-lettered", false, "select dead-lettered messages that have not yet reached their target queues")
 	f.BoolVar(&s.delayed, "delayed", false, "select the messages waiting in a delayed-message exchange; pass the exchange name as <queue>")
 }
 
 func (s *selection) words() map[string]string {
 	words := map[string]string{}
-	for name, value := range map[string]string{"routing_key": s.key, "header": s.header, "text": s.text} {
+	for name, value := range map[string]string{"routing_key": s.key, "header": s.header, "text": s.text, "death_reason": s.reason, "death_queue": s.source} {
 		if value != "" {
 			words[name] = value
 		}
@@ -66,13 +71,17 @@ func (s *selection) state() string {
 func (s *selection) resolve(c *call) error {
 	s.emptyKey = c.changed("routing-key") && s.key == ""
 	switch {
+	case len(s.numbers) > 0 && (s.through > 0 || s.reason != "" || s.source != ""):
+		return misuse("--numbers cannot be combined with --through, --death-reason or --death-queue")
+	case (c.changed("through") && s.through == 0) || (c.changed("death-reason") && s.reason == "") || (c.changed("death-queue") && s.source == ""):
+		return misuse("--through must be at least 1, and --death-reason and --death-queue must not be empty")
 	case len(s.numbers) > 0 && (len(s.words()) > 0 || s.emptyKey):
 		return misuse("--numbers cannot be combined with --routing-key, --header or --text")
 	case s.dead && s.unacknowledged:
 		return misuse("--dead-lettered cannot be combined with --unacknowledged")
 	case strings.HasPrefix(s.header, "="):
 		return misuse("--header must have a name, as in name or name=value")
-	case !utf8.ValidString(s.key) || !utf8.ValidString(s.header) || !utf8.ValidString(s.text):
+	case !utf8.ValidString(s.key) || !utf8.ValidString(s.header) || !utf8.ValidString(s.text) || !utf8.ValidString(s.source):
 		return badArgument("the selection is not valid UTF-8; check the encoding of your terminal or script")
 	}
 	return nil
@@ -91,7 +100,11 @@ func (s *selection) body(after uint64, limit int) map[string]any {
 	if len(s.numbers) > 0 {
 		return map[string]any{"numbers": s.numbers, "state": s.state()}
 	}
-	return map[string]any{"filter": s.words(), "state": s.state(), "after": after, "limit": limit}
+	body := map[string]any{"filter": s.words(), "state": s.state(), "after": after, "limit": limit}
+	if s.through > 0 {
+		body["through"] = s.through
+	}
+	return body
 }
 
 // messageCommands returns the commands for individual messages. Only peek also exists in RabbitMQ.
@@ -120,6 +133,12 @@ func fetchMessages(c *call, queue string, s *selection, after uint64, limit int)
 		query.Set("truncate", "0")
 	}
 	err = c.node.Get(c.ctx, messagesPath(c, queue, s)+"?"+query.Encode(), &page)
+	if s.through > 0 {
+		page.Messages = slices.DeleteFunc(page.Messages, func(m row) bool { number, _ := m["number"].(float64); return number > float64(s.through) })
+		if page.Next != nil && *page.Next >= s.through {
+			page.Next = nil
+		}
+	}
 	if s.emptyKey {
 		page.Messages = slices.DeleteFunc(page.Messages, func(m row) bool { return m["routing_key"] != "" })
 	}
@@ -266,33 +285,57 @@ func operate(c *call, what, pastTense, queue string, s selection, to map[string]
 	if err != nil {
 		return err
 	}
-	if c.dryRun {
-		return previewOperation(c, what, queue, s, total)
-	}
-	var sum operated
-	var seen atomic.Int64
-	ended := c.out.showProgress(what, func() (int, error) { return int(seen.Load()), nil }, total)
-	defer ended()
-	for after := uint64(0); ; {
-		one, err := operateOnce(c, what, queue, s, to, after, max(1, total-int(seen.Load())))
-		if err != nil {
+	current := true
+	if c.dryRun || s.through > 0 || s.reason != "" || s.source != "" {
+		if current, err = previewsOperations(c); err != nil {
 			return err
 		}
-		sum.Done, sum.Held, sum.Failed = sum.Done+one.Done, sum.Held+one.Held, sum.Failed+one.Failed
-		seen.Store(int64(sum.Done + sum.Held))
-		if one.Failed > 0 {
-			return &failure{code: exitUnavailable, text: fmt.Sprintf("%s %s, but failed to %s %d: %s", pastTense, messageCount(sum.Done), what, sum.Failed, one.Reason)}
-		}
-		if one.Next == nil || int(seen.Load()) >= total {
-			break
-		}
-		after = *one.Next
+	}
+	if !current && (s.through > 0 || s.reason != "" || s.source != "") {
+		return &failure{code: exitUnavailable, text: "This node runs an older release, without --through, --death-reason and --death-queue. Upgrade the cluster first."}
+	}
+	if c.dryRun {
+		c.node.Dry("POST", messagesPath(c, queue, &s, what))
+	}
+	var sum operated
+	if current {
+		c.node.Dry = nil // the node runs the checks of a dry run
+		sum, err = operateAll(c, what, queue, s, to, total)
+	} else {
+		sum, err = previewOnOlderNode(c, what, queue, s, total)
+	}
+	switch {
+	case err != nil:
+		return err
+	case c.dryRun:
+		return printPreview(c, what, sum)
+	case sum.Failed > 0:
+		return &failure{code: exitUnavailable, text: fmt.Sprintf("%s %s, but failed to %s %d: %s", pastTense, messageCount(sum.Done), what, sum.Failed, sum.Reason)}
 	}
 	text := pastTense + " " + messageCount(sum.Done)
 	if sum.Held > 0 {
 		text += fmt.Sprintf("; skipped %d unacknowledged", sum.Held)
 	}
 	return c.out.print(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name of "unacknowledged"
+}
+
+// operateAll adds up the batches of an operation or of its dry run. It stops after the first batch with a failure.
+func operateAll(c *call, what, queue string, s selection, to map[string]any, total int) (sum operated, err error) {
+	var seen atomic.Int64
+	ended := c.out.showProgress(what, func() (int, error) { return int(seen.Load()), nil }, total)
+	defer ended()
+	for after := uint64(0); ; {
+		one, err := operateOnce(c, what, queue, s, to, after, max(1, total-int(seen.Load())))
+		if err != nil {
+			return sum, err
+		}
+		sum.Done, sum.Held, sum.Failed, sum.Reason = sum.Done+one.Done, sum.Held+one.Held, one.Failed, one.Reason
+		seen.Store(int64(sum.Done + sum.Held))
+		if one.Failed > 0 || one.Next == nil || int(seen.Load()) >= total {
+			return sum, nil
+		}
+		after = *one.Next
+	}
 }
 
 // operateOnce processes one batch of selected messages. The batch starts after the given message number, and limit caps its size.
@@ -312,6 +355,9 @@ func operateOnce(c *call, what, queue string, s selection, to map[string]any, af
 	body := s.body(after, limit)
 	if to != nil {
 		body["to"] = to
+	}
+	if c.dryRun {
+		body["dry_run"] = true
 	}
 	err = c.node.Post(c.ctx, messagesPath(c, queue, &s, what), body, &one)
 	if s.emptyKey {
@@ -400,28 +446,4 @@ func requeueMessages() *command {
 			return operate(c, "requeue", "Requeued", args[0], s, nil)
 		},
 	}
-}
-
-// previewOperation is the dry run of operate. It prints how many messages would be affected or skipped, examining at most total.
-func previewOperation(c *call, what, queue string, s selection, total int) error {
-	var selected, held uint64
-	s.withoutPayloads = true
-	s.numbers = slices.Compact(slices.Sorted(slices.Values(s.numbers)))
-	err := browseMessages(c, queue, s, pageMessages, func(m row) bool {
-		if m["state"] == "unacknowledged" {
-			held++
-		} else {
-			selected++
-		}
-		return selected+held < uint64(total)
-	})
-	if err != nil {
-		return err
-	}
-	c.node.Dry("POST", messagesPath(c, queue, &s, what))
-	text := what + " " + messageCount(selected)
-	if held > 0 {
-		text += fmt.Sprintf(" and skip %d unacknowledged", held)
-	}
-	return c.wouldDo(text, row{"selected": selected, "done": 0, "unacknowledged": held, "held": held}) // "held" is the deprecated name of "unacknowledged"
 }

@@ -139,6 +139,10 @@ type queueCounts struct {
 	Messages  *uint64
 	Ready     *uint64 `json:"messages_ready"`
 	Consumers int
+
+	Type        string
+	Scheduled   uint64 `json:"messages_scheduled"`
+	DeadLetters uint64 `json:"messages_dlx"`
 }
 
 func previewPurge(c *call, name string) error {
@@ -146,20 +150,29 @@ func previewPurge(c *call, name string) error {
 	if err := c.node.Get(c.ctx, control.Path("queues", c.vhost, name), &q); err != nil {
 		return orMissing(err, noObject())
 	}
-	return c.wouldDo("purge "+reportedMessages(q.Ready), row{"selected": q.Ready})
+	if err := checkPurge(c, name, &q); err != nil {
+		return err
+	}
+	return c.wouldDo("purge "+reportedMessages(q.Ready)+alsoDeleted(q.Scheduled, 0), row{"selected": q.Ready, "scheduled": q.Scheduled})
 }
 
 func previewQueueDeletion(c *call, name string, ifEmpty, ifUnused bool) error {
+	if err := requireOpen(c); err != nil {
+		return err
+	}
 	var q queueCounts
 	switch err := c.node.Get(c.ctx, control.Path("queues", c.vhost, name), &q); {
 	case err != nil:
 		return err
 	case ifUnused && q.Consumers > 0:
 		return &failure{code: exitUsage, text: "The queue is in use"}
-	case ifEmpty && q.Ready != nil && *q.Ready > 0:
+	case (ifEmpty || ifUnused) && q.Ready == nil:
+		return &failure{code: exitUsage, text: "The queue's leader did not respond, so the condition cannot be checked. Try again later"}
+	case ifEmpty && (*q.Ready > 0 || q.DeadLetters > 0):
 		return &failure{code: exitUsage, text: "The queue is not empty"}
 	}
-	return c.wouldDo("delete the queue and "+reportedMessages(q.Messages), row{"selected": q.Messages})
+	return c.wouldDo("delete the queue and "+reportedMessages(q.Messages)+alsoDeleted(q.Scheduled, q.DeadLetters),
+		row{"selected": q.Messages, "scheduled": q.Scheduled, "pending_dead_letters": q.DeadLetters})
 }
 
 // declareCommands returns the rabbitmqadmin-style commands that manage queues, exchanges and bindings.

@@ -244,6 +244,9 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 	if r.Replaced > 0 {
 		text += fmt.Sprintf("\n%s %d existing queue(s) and exchange(s).", replaced, r.Replaced)
 	}
+	if r.WouldDelete > 0 {
+		text += fmt.Sprintf("\nWould delete the %d message(s) that they have now.", r.WouldDelete)
+	}
 	text += describeDifferences(r.Differences)
 	if r.Skipped > 0 {
 		text += fmt.Sprintf("\nThese totals include %d queue(s) that an earlier run restored from this backup. "+

@@ -201,6 +201,9 @@ func changeScheduled(c *call, t *scheduleTarget, name, method string, body any, 
 }
 
 func previewScheduleChange(c *call, t *scheduleTarget, name, what string) error {
+	if err := requireOpen(c); err != nil {
+		return err
+	}
 	var selected uint64
 	_, err := eachScheduled(c, t, name, math.MaxInt, func(m row) {
 		if (t.number == 0 && m["message_id"] == t.messageID) || m["number"] == float64(t.number) {
@@ -209,6 +212,9 @@ func previewScheduleChange(c *call, t *scheduleTarget, name, what string) error 
 	})
 	if err != nil {
 		return err
+	}
+	if selected == 0 {
+		return &failure{code: exitData, text: "No scheduled message has this ID or number. It may already be due or canceled."}
 	}
 	return c.wouldDo(what+" "+messageCount(selected), row{"selected": selected})
 }

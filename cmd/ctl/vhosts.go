@@ -137,21 +137,25 @@ func changeVHost(c *call, name string, change map[string]any) error {
 }
 
 func previewVHostDeletion(c *call, name string) error {
+	if err := checkVHostDeletion(c, name); err != nil {
+		return err
+	}
 	var found []queueCounts
-	if err := c.node.Get(c.ctx, control.Path("queues", name)+"?columns=vhost,messages", &found); err != nil {
+	if err := c.node.Get(c.ctx, control.Path("queues", name)+"?columns=vhost,messages,messages_scheduled,messages_dlx", &found); err != nil {
 		return orMissing(err, noVHost(name))
 	}
 	found = slices.DeleteFunc(found, func(q queueCounts) bool { return inOtherVHost(q.VHost, name) })
-	total := new(uint64)
+	total, scheduled, deadLetters := new(uint64), uint64(0), uint64(0)
 	for _, q := range found {
+		scheduled, deadLetters = scheduled+q.Scheduled, deadLetters+q.DeadLetters
 		if q.Messages == nil {
 			total = nil
 			break
 		}
 		*total += *q.Messages
 	}
-	return c.wouldDo(fmt.Sprintf("delete the virtual host and %d queue(s) with %s", len(found), reportedMessages(total)),
-		row{"queues": len(found), "selected": total})
+	return c.wouldDo(fmt.Sprintf("delete the virtual host and %d queue(s) with %s", len(found), reportedMessages(total)+alsoDeleted(scheduled, deadLetters)),
+		row{"queues": len(found), "selected": total, "scheduled": scheduled, "pending_dead_letters": deadLetters})
 }
 
 func traceCommands() []*command {

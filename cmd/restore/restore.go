@@ -73,6 +73,8 @@ type Result struct {
 
 	// AlreadyLoaded is the part of Messages that earlier attempts have restored. Only a dry run sets it.
 	AlreadyLoaded uint64 `json:"already_loaded,omitempty"`
+	// WouldDelete counts the current messages of the objects to replace. Only a dry run sets it.
+	WouldDelete uint64 `json:"would_delete_messages,omitempty"`
 	// Appended is set for a backup of unreplicated messages, which are added to queues that are in use.
 	Appended bool `json:"appended,omitempty"`
 	// Differences lists the definitions that differ between such a backup and the cluster, which keeps its own.
@@ -143,6 +145,9 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	if r.DryRun {
 		r.result.Definitions, r.result.Replaced = len(p.definitions)+len(p.bindings)+len(p.login), len(p.deletions)
 		r.result.AlreadyLoaded = r.alreadyLoaded()
+		if err := r.countDeleted(ctx, p.deletions); err != nil {
+			return nil, err
+		}
 		for _, q := range p.queues {
 			r.status[q.Name] = restore.Status{State: restore.Complete}
 		}
