@@ -1,0 +1,207 @@
+// The workbench for dead letters: a queue's messages, grouped by their latest death.
+import { html, signal, useEffect, useRef, useState } from "../lib/html.js";
+import { path } from "../lib/api.js";
+import { countGroups, keyOf, newJob, pageOf, runJob } from "../lib/deaths.js";
+import { cluster } from "../lib/figures.js";
+import { bytes, count, when } from "../lib/format.js";
+import { link } from "../lib/route.js";
+import { ctl, inVHost, option } from "../lib/shell.js";
+import { Editor } from "./deadletteredit.js";
+import { ask, destroy } from "./dialog.js";
+import { Badge, Command, Empty, Meter, Section, Trouble } from "./small.js";
+
+/** @typedef {import("../lib/deaths.js").Group} Group */
+/** @typedef {import("../lib/deaths.js").Job} Job */
+
+const maxGroups = 100;
+
+/** The latest job of each queue, by API path. A job continues while the user looks at another page.
+ * @type {{value: Record<string, {job: Job, stop: AbortController} | undefined>}} */
+const jobs = signal({});
+
+/** @param {number} n */
+const messages = (n) => `${count(n)} ${n === 1 ? "message" : "messages"}`;
+
+/** @param {string} source @param {Job} job */
+function start(source, job) {
+  const stop = new AbortController();
+  runJob(source, job, stop.signal, (now) => (jobs.value = { ...jobs.value, [source]: { job: now, stop } }));
+}
+
+/** @param {string} vhost @param {string} name @param {Group} group */
+function commandsFor(vhost, name, group) {
+  const selected = [...inVHost(vhost), ...option("--death-reason", group.reason), ...option("--death-queue", group.queue), ...option("--through", group.last), name];
+  return { list: ctl("list_messages", ...selected), replay: ctl("requeue_messages", ...selected), remove: ctl("delete_messages", ...selected) };
+}
+
+/** Counts the groups, again after each job.
+ * @param {string} source @param {boolean} paused */
+function useTally(source, paused) {
+  const [state, set] = useState({ counting: true });
+  const [round, setRound] = useState(0);
+  const current = useRef();
+  /** @param {object} changes */
+  const update = (changes) => set((/** @type {object} */ was) => ({ ...was, ...changes }));
+  useEffect(() => {
+    if (paused) return update({ counting: true }); // the counts are out of date until the next round ends
+    const stop = (current.current = new AbortController());
+    set({ counting: true });
+    countGroups(source, stop.signal, (tally) => update({ tally, counting: !tally.complete }))
+      .catch((error) => stop.signal.aborted || update({ error, counting: false }));
+    return () => stop.abort();
+  }, [source, paused, round]);
+  return { ...state, recount: () => setRound(round + 1), stop: () => (current.current?.abort(), update({ counting: false })) };
+}
+
+/** @param {{vhost: string, name: string}} props */
+export const DeadLetters = ({ vhost, name }) => html`<${Workbench} key=${path(vhost, name)} vhost=${vhost} name=${name} />`;
+
+/** @param {{vhost: string, name: string}} props */
+function Workbench({ vhost, name }) {
+  const source = path("warren", "queues", vhost, name, "messages");
+  const { job, stop: stopJob } = jobs.value[source] ?? {};
+  const running = Boolean(job?.running);
+  const { tally, counting, error, recount, stop } = useTally(source, running);
+  const [shownKey, show] = useState("");
+  const [edited, setEdited] = useState();
+  useEffect(() => setEdited(undefined), [running, shownKey]);
+  /** @type {Group[]} */
+  const groups = tally?.groups ?? [];
+  const shown = !counting && !running && groups.find((group) => keyOf(group) === shownKey);
+  const overview = cluster.value.overview;
+  const writable = Boolean(overview) && !overview.closed_reason;
+
+  const later = "Messages that arrived after the count are left alone.";
+  /** @param {Group} group */
+  const replay = (group) =>
+    ask({
+      title: `Replay ${messages(group.messages)}`, button: "Replay", command: commandsFor(vhost, name, group).replay,
+      text: `The messages with the reason "${group.reason}" go to the end of ${group.queue}. Each is removed here only after that queue confirms it, so a node failure can cause a duplicate, but no loss. ${later}`,
+      action: () => start(source, newJob("requeue", group)),
+    });
+  /** @param {Group} group */
+  const remove = (group) =>
+    destroy({
+      title: `Delete ${messages(group.messages)}`, name: group.reason, command: commandsFor(vhost, name, group).remove,
+      what: `This permanently deletes the messages from ${group.queue} with the reason "${group.reason}". ${later}`,
+      action: () => start(source, newJob("delete", group)),
+    });
+  const busy = counting || running;
+  /** @param {Group} group */
+  const row = (group) => html`<tr key=${keyOf(group)} class=${group === shown ? "shown" : ""}>
+    <td><${Badge} is="warn">${group.reason}<//></td>
+    <td class="wrap"><a href=${link(["queues", vhost, group.queue])}>${group.queue}</a></td>
+    <td class="number">${count(group.messages)}</td>
+    <td class="actions">
+      <button type="button" disabled=${busy} aria-expanded=${group === shown} onClick=${() => show(group === shown ? "" : keyOf(group))}>${group === shown ? "Hide" : "Show"}</button>
+      ${writable && html`
+        <button type="button" disabled=${busy} onClick=${() => replay(group)}>Replay</button>
+        <button type="button" class="danger" disabled=${busy} onClick=${() => remove(group)}>Delete</button>`}
+    </td>
+  </tr>`;
+
+  return html`<div class="workbench">
+    ${job && html`<${Progress} job=${job} stop=${() => stopJob?.abort()} resume=${writable && (() => start(source, job))}
+      dismiss=${() => (jobs.value = { ...jobs.value, [source]: undefined })} />`}
+    ${edited && html`<p class=${edited.removed ? "outcome" : "trouble warn"} role="status">
+      ${`The edited copy of message ${edited.number} is in ${edited.queue}, ${edited.removed ? "and the original was removed" : "but " + edited.reason}.`}</p>`}
+    <${Section} title="Dead letters by reason and source"
+      aside=${html`<button type="button" disabled=${running} onClick=${counting && !running ? stop : recount}>${counting && !running ? "Stop counting" : "Count again"}</button>`}>
+      <${Trouble} error=${error} />
+      ${groups.length > 0 && html`<table class="groups">
+        <thead><tr><th>Reason</th><th>Source queue</th><th class="number">Messages</th><th class="actions"><span class="unseen">Actions</span></th></tr></thead>
+        <tbody>${groups.slice(0, maxGroups).map(row)}</tbody>
+      </table>`}
+      <p class="empty tally" role="status">${running ? "The messages are counted again when the action has ended." : describeTally(tally, counting)}</p>
+    <//>
+    ${shown && html`<${GroupMessages} key=${shownKey} vhost=${vhost} name=${name} source=${source} group=${shown} writable=${writable}
+      replayed=${(/** @type {object} */ result) => (setEdited(result), recount())} />`}
+  </div>`;
+}
+
+/** @param {import("../lib/deaths.js").Tally | undefined} tally @param {boolean} counting */
+function describeTally(tally, counting) {
+  if (counting) return `Counting: ${messages(tally?.seen ?? 0)} so far.`;
+  if (!tally) return "Nothing was counted.";
+  return [
+    tally.complete ? `Counted ${messages(tally.seen)}.` : `Counted only the first ${messages(tally.seen)}, so actions apply only to these.`,
+    !tally.groups.length ? "No dead letters were found." : tally.others > 0 && `Never dead-lettered, and in no group: ${count(tally.others)}.`,
+    tally.groups.length > maxGroups && `These are the ${maxGroups} largest of ${count(tally.groups.length)} groups.`,
+  ].filter(Boolean).join(" ");
+}
+
+/** The progress of a job, and then its result.
+ * @param {{job: Job, stop: () => void, resume: false | (() => void), dismiss: () => void}} props */
+function Progress({ job, stop, resume, dismiss }) {
+  const { group, running, done, held, failed } = job;
+  const [noun, verb] = job.action === "delete" ? ["Deletion", "Deleted"] : ["Replay", "Replayed"];
+  const ended = job.after === null;
+  const rest = Math.max(group.messages - done - held - failed, 0);
+  const state = running ? "in progress" : !ended ? "stopped" : failed ? "finished with failures" : "finished";
+  const button = useRef();
+  useEffect(() => button.current.focus(), [running]); // the button that had the focus is now disabled or gone
+  const gone = job.uncertain
+    ? `A request was interrupted, so these were probably ${verb.toLowerCase()} without a response.`
+    : "They were consumed, deleted or expired after the count.";
+  const lines = [
+    [verb, done, ""],
+    ["Skipped", held, held > 0 && "They were unacknowledged, or already being moved."],
+    ["Failed", failed, failed > 0 && `They stay in this queue. First error: ${job.reason}`],
+    ...(rest > 0 && !running ? [ended ? ["No longer here", rest, gone] : [job.uncertain ? "Remaining, at most" : "Remaining", rest, ""]] : []),
+  ];
+  return html`<${Section} title=${`${noun} ${state}`} aside=${html`
+    ${!running && !ended && resume && html`<button type="button" class="main" onClick=${resume}>Continue</button>`}
+    <button type="button" ref=${button} onClick=${running ? stop : dismiss}>${running ? "Stop" : "Dismiss"}</button>`}>
+    <p class="wrap"><${Badge} is="warn">${group.reason}<//> from ${group.queue}</p>
+    ${running && html`<${Meter} value=${group.messages - rest} most=${group.messages} text=${`${count(group.messages - rest)} of ${count(group.messages)}`} plain />`}
+    ${job.error && html`<p class="trouble ${running ? "warn" : ""}" role="alert">${running && "Trying again. "}${job.error.message}</p>`}
+    <dl class="result" aria-live=${running ? "off" : "polite"}>
+      ${lines.map(([label, n, why]) => html`<div><dt>${label}</dt><dd class="number">${count(n)}</dd><dd class="why">${why}</dd></div>`)}
+    </dl>
+    ${job.uncertain && job.action === "requeue" && html`<p class="empty">An interruption loses no message, but the source queue may get some twice.</p>`}
+  <//>`;
+}
+
+/** @param {{vhost: string, name: string, source: string, group: Group, writable: boolean, replayed: (result: object) => void}} props */
+function GroupMessages({ vhost, name, source, group, writable, replayed }) {
+  const [starts, setStarts] = useState([group.first - 1]); // the cursors of the pages up to this one
+  const [{ list, error }, setPage] = useState({});
+  const [editing, edit] = useState(0);
+  const after = starts.at(-1);
+  useEffect(() => {
+    const stop = new AbortController();
+    pageOf(source, group, after, stop.signal).then((found) => ({ list: found }), (failure) => ({ error: failure }))
+      .then((page) => stop.signal.aborted || setPage(page));
+    return () => stop.abort();
+  }, [after]);
+  /** @param {number[]} to */
+  const turn = (to) => (setPage({}), setStarts(to));
+  const close = () => (document.getElementById(`edit-${editing}`)?.focus(), edit(0));
+  /** @param {any} m */
+  const row = (m) => html`<tr key=${m.number}>
+    <td class="number"><a href=${link(["queues", vhost, name], { tab: "messages", from: m.number })}>${m.number}</a></td>
+    <td class="line minor">${when(m.published_at)}</td>
+    <td class="clipped minor"><code>${m.routing_key}</code></td>
+    <td class="clipped payload"><code>${m.amqp10_body?.text ?? m.payload}</code></td>
+    <td class="number minor">${bytes(m.payload_bytes)}</td>
+    <td>${m.state === "unacknowledged" ? html`<${Badge}>unacked<//>` : writable &&
+      html`<button type="button" class="quiet" id=${`edit-${m.number}`} aria-label=${`Edit message ${m.number}`} onClick=${() => edit(m.number)}>Edit</button>`}</td>
+  </tr>`;
+  const last = list?.at(-1)?.number ?? group.last;
+  return html`
+    ${editing > 0 && writable && html`<${Editor} key=${editing} source=${source} number=${editing} target=${group.queue} done=${replayed} cancel=${close} />`}
+    <${Section} title=${`Messages: ${group.reason}`} aside=${html`
+      <button type="button" disabled=${starts.length === 1} onClick=${() => turn(starts.slice(0, -1))}>Previous</button>
+      <button type="button" disabled=${last >= group.last} onClick=${() => turn([...starts, last])}>Next</button>`}>
+      <${Trouble} error=${error} />
+      ${list?.length > 0 && html`<table class="letters">
+        <thead><tr>
+          <th class="number">Number</th><th class="minor">Arrived</th><th class="minor">Routing key</th><th>Payload</th><th class="number minor">Size</th>
+          <th><span class="unseen">Actions</span></th>
+        </tr></thead>
+        <tbody>${list.map(row)}</tbody>
+      </table>`}
+      ${list?.length === 0 && html`<${Empty}>These messages have left the queue. Count again.<//>`}
+      <${Command}>${commandsFor(vhost, name, group).list}<//>
+    <//>`;
+}
