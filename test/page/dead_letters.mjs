@@ -132,10 +132,12 @@ try {
   await bench.getByText("not routed to any queue").waitFor();
   await counted(9999);
   await look("failed");
+  await page.route("**/messages/delete", async (route) => (await route.fetch(), route.abort()), { times: 1 }); // the first response is lost
   await button("Delete", group("expired")).click();
   await dialog.getByLabel("Type expired to confirm").fill("expired");
   await button("Delete", dialog).click();
-  assert.deepEqual(await result("Deletion finished"), { Deleted: sizes[mail], Skipped: 0, Failed: 0 });
+  assert.deepEqual(await result("Deletion finished"), { Deleted: sizes[mail] - 250, Skipped: 0, Failed: 0, "No longer here": 250 });
+  await bench.getByText("A request was interrupted").waitFor();
   assert.deepEqual(await counted(6999), [["rejected", orders, "5,999"], ["maxlen", metrics, "1,000"]]);
   console.log("ok a_failed_replay_keeps_its_messages_and_a_group_is_deleted");
 
