@@ -318,9 +318,21 @@ func (d *dev) start(i int) error {
 	return nil
 }
 
+// startingLine says what is being started. For a cluster of a standby pair, it includes the cluster's name.
+func (d *dev) startingLine() string {
+	what := strconv.Itoa(d.nodes) + " nodes"
+	if d.nodes == 1 {
+		what = "1 node"
+	}
+	if d.side != "" {
+		what += " of cluster " + d.side
+	}
+	return fmt.Sprintf("starting %s, data in %s", what, d.data)
+}
+
 // waitReady waits until every node serves clients, except the nodes that were removed from the cluster.
 func (d *dev) waitReady(ctx context.Context) error {
-	fmt.Fprintf(d.out, "starting %d nodes, data in %s\n", d.nodes, d.data)
+	fmt.Fprintln(d.out, d.startingLine())
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	slow := time.After(20 * time.Second)

@@ -23,3 +23,16 @@ func TestDevTakesDownOnlyTheNamedClusterOfARunningPair(t *testing.T) {
 		t.Errorf("east is down: %t, west is down: %t", east, west)
 	}
 }
+
+func TestDevSaysWhichClusterItStarts(t *testing.T) {
+	one := &dev{nodes: 1, data: "data"}
+	for want, d := range map[string]*dev{
+		"starting 3 nodes, data in data":                {nodes: 3, data: "data"},
+		"starting 1 node of cluster east, data in data": one.newSide(devEast, 0),
+		"starting 1 node of cluster west, data in data": one.newSide(devWest, devWestOffset),
+	} {
+		if got := d.startingLine(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
