@@ -27,6 +27,7 @@ type Refusal struct {
 	Code   int
 	Reason string
 	Body   []byte // the raw response body
+	Path   string // the request's path, as it was passed to the client
 
 	//lint:ignore U1000 package errcode uses it through an unexported method
 	errorDetails
@@ -232,14 +233,14 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 	}
 	c.passWarnings(resp)
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return nil, resp.StatusCode, refusalOf(resp, b)
+		return nil, resp.StatusCode, refusalOf(path, resp, b)
 	}
 	return b, resp.StatusCode, nil
 }
 
 // refusalOf returns a *Refusal that carries the response's error code.
-func refusalOf(resp *http.Response, body []byte) error {
-	r := &Refusal{Code: resp.StatusCode, Reason: refusalText(resp.StatusCode, body), Body: body}
+func refusalOf(path string, resp *http.Response, body []byte) error {
+	r := &Refusal{Code: resp.StatusCode, Reason: refusalText(resp.StatusCode, body), Body: body, Path: path}
 	var problem struct{ Reason string } // r.Reason may be the longer detail
 	if json.Unmarshal(body, &problem) != nil {
 		problem.Reason = r.Reason
@@ -303,7 +304,7 @@ func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, erro
 	if err != nil {
 		return nil, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
-	return nil, refusalOf(resp, b)
+	return nil, refusalOf(path, resp, b)
 }
 
 // Tunnel opens a connection to the node's AMQP front end through the control socket or the HTTP API. The connection has the identity of
@@ -311,7 +312,8 @@ func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, erro
 func (c *Client) Tunnel(ctx context.Context, vhost string) (net.Conn, error) {
 	var socket net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { socket = got.Conn }})
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+Path("warren", "vhosts", vhost, "amqp"), nil)
+	path := Path("warren", "vhosts", vhost, "amqp")
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+path, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -331,7 +333,7 @@ func (c *Client) Tunnel(ctx context.Context, vhost string) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
-	return nil, refusalOf(resp, b)
+	return nil, refusalOf(path, resp, b)
 }
 
 // passWarnings calls Warn for each of the node's warnings in a response.

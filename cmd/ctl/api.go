@@ -206,11 +206,3 @@ func namesMissingObject(err error) bool {
 func isMissingInPath(err error) bool {
 	return isNotFound(err) && (hasCode(err, errcode.ObjectNotFound) || hasCode(err, errcode.VHostNotFound))
 }
-
-// orMissing replaces a "not found" response with the error missing.
-func orMissing(err, missing error) error {
-	if isMissing(err) {
-		return missing
-	}
-	return err
-}

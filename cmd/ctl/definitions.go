@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	defs "github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func definitionCommands() []*command {
@@ -82,6 +84,9 @@ func exportDefinitions(c *call, path, vhost string) error {
 		c.out.banner("Exporting definitions in JSON to a file at %q ...", path)
 	}
 	b, err := c.node.Read(c.ctx, definitionsPath(vhost))
+	if hasCode(err, errcode.VHostNotFound) && refusedWith(err, http.StatusBadRequest) != nil {
+		return &failure{code: exitUnavailable, text: noVHost(vhost).Error()}
+	}
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,8 @@ and ´rabbitmqadmin´. The commands of ´rabbitmqadmin´ have their own syntax, 
 By default, ´warrenctl´ connects to the local node through the control socket in the node's data directory, which requires no password.
 To reach a remote node through its HTTP API, use ´--url´.
 
+´warrenctl help´ shows the everyday commands and the help topics, and ´warrenctl help all´ lists every command.
+
 ´warrenctl completion bash´ (or ´zsh´, ´fish´ or ´powershell´) prints a shell completion script. The script completes commands and the
 names of queues, virtual hosts, users and nodes.
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/errcode"
@@ -34,6 +35,23 @@ type failure struct {
 
 	remedy string       // printed as a hint after the text
 	reason errcode.Code // why the node refused the request; may be empty
+
+	precise string // names the missing object, if text is RabbitMQ's and does not
+	unnamed bool   // if set, orMissing fills in precise
+}
+
+// wordedFor returns the failure as a program prints it. Scripts match the texts of RabbitMQ's tools, so those tools keep a vague text and
+// add the precise one as a hint.
+func (f *failure) wordedFor(program string) *failure {
+	worded := *f
+	if IsProgram(program) {
+		worded.remedy = cmp.Or(f.remedy, f.precise)
+	} else {
+		worded.text = cmp.Or(f.precise, f.text)
+	}
+	// The node repeats the word, because its reply text for AMQP clients must equal RabbitMQ's.
+	worded.text = strings.Replace(worded.text, "by stream queues queue '", "by stream '", 1)
+	return &worded
 }
 
 const noRoute = "The node does not support this command. Upgrade the node, or check the path in --url."
@@ -77,12 +95,9 @@ func (o *options) failureOf(err error) *failure {
 	case hasCode(err, errcode.UnknownRoute):
 		return &failure{code: exitUnavailable, text: noRoute}
 	case errors.Is(err, control.ErrUnreachable):
-		return &failure{code: exitUnavailable, bare: true,
-			text: "Error: unable to perform an operation on the node. Please see diagnostics information and suggestions below.\n\n" +
-				err.Error() + "\n\n" +
-				" * Is the node running?\n" +
-				" * Does --data or WARREN_DATA point to the node's data directory, and can this user access it?\n" +
-				" * To reach a node on another machine, use --url."}
+		return o.unreachable(err)
+	case isMissingInPath(err):
+		return &failure{code: exitUnavailable, text: describeMissing(err)}
 	}
 	if f := storeFailure(err); f != nil {
 		return f

@@ -18,7 +18,7 @@ func (t *Tool) overview() string {
 	intro := "By default, commands run against the local node. To reach a remote node, use --url."
 	outro := "Run '" + t.Program + " help <command>' to see a command's options and examples, or why it is not supported."
 	return "\nUsage\n\n" + wrapUsage(t.Program+commonUsage+"<command> [<command options>]") + "\n" + wrap(intro, "", "") +
-		"\nAvailable commands:\n" + t.list(false) + "\n" + strings.TrimSuffix(wrap(outro, "", ""), "\n")
+		"\nAvailable commands:\n" + t.list(sections(), false) + "\n" + strings.TrimSuffix(wrap(outro, "", ""), "\n")
 }
 
 // inSection returns the commands of a section, sorted by name.
@@ -28,15 +28,15 @@ func inSection(all []*command, s section) []*command {
 	return in
 }
 
-// list returns the commands by section. Those that do nothing in Warren are listed by name only, unless explainStubs is set.
-func (t *Tool) list(explainStubs bool) string {
+// list returns the commands of some sections. Those that do nothing in Warren are listed by name only, unless explainStubs is set.
+func (t *Tool) list(shown []section, explainStubs bool) string {
 	all := append(t.commands(), &command{use: "help", section: help, short: helpSummary}, &command{use: "completion", section: help, short: completionSummary})
 	prefix := ""
 	if programOf(t.Program) == 0 {
 		all, prefix = append(all, pluginCommands()...), "plugins "
 	}
 	var b strings.Builder
-	for _, s := range sections() {
+	for _, s := range shown {
 		in := inSection(all, s)
 		if len(in) == 0 {
 			continue
@@ -60,10 +60,10 @@ func (t *Tool) list(explainStubs bool) string {
 	return b.String()
 }
 
-// helpOn returns the help text for cmd. For the root command, it returns the overview.
+// helpOn returns the help text for cmd. For the root command, it returns the first page.
 func (t *Tool) helpOn(cmd *cobra.Command) string {
 	if !cmd.HasParent() {
-		return t.overview() + "\n"
+		return t.firstPage() + "\n"
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nUsage\n\n%s\n%s", wrapUsage(t.usage(cmd)), wrap(cmd.Short+".", "", ""))
@@ -82,9 +82,7 @@ func (t *Tool) helpOn(cmd *cobra.Command) string {
 			b.WriteString(listEntry(sub.Name(), sub.Short))
 		}
 	}
-	if c != nil && c.selectsColumns() {
-		b.WriteString("\nColumns\n\n" + wrap(strings.Join(c.columns, ", "), indent, indent))
-	}
+	b.WriteString(columnHelp(c))
 	own := cmd.LocalNonPersistentFlags()
 	own.VisitAll(func(f *pflag.Flag) { f.Hidden = f.Hidden || f.Name == "help" })
 	if own.HasAvailableFlags() {
@@ -107,6 +105,14 @@ func (t *Tool) helpOn(cmd *cobra.Command) string {
 	return b.String()
 }
 
+// columnHelp lists the columns that a command accepts. It returns "" if c is nil or has no such arguments.
+func columnHelp(c *command) string {
+	if c == nil || !c.selectsColumns() {
+		return ""
+	}
+	return "\nColumns\n\n" + wrap(strings.Join(c.columns, ", "), indent, indent)
+}
+
 // findCommand returns cmd's entry in the command table, or nil if there is no entry.
 func findCommand(cmd *cobra.Command) *command {
 	for _, c := range allCommands() {
@@ -118,14 +124,14 @@ func findCommand(cmd *cobra.Command) *command {
 }
 
 const (
-	helpSummary       = "Shows the list of commands, or the help for one command"
+	helpSummary       = "Shows the help for one command, or lists the commands of a topic"
 	completionSummary = "Prints a completion script for bash, zsh, fish or powershell"
 )
 
 func (t *Tool) helpCommand() *cobra.Command {
 	var list, markdown bool
 	cmd := &cobra.Command{
-		Use: "help [<command>] [--list-commands]", Short: helpSummary,
+		Use: "help [<command> | <topic> | all] [--list-commands]", Short: helpSummary,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			root := cmd.Root()
 			switch {
@@ -133,17 +139,21 @@ func (t *Tool) helpCommand() *cobra.Command {
 				fmt.Fprint(t.Out, t.document())
 				return nil
 			case list:
-				fmt.Fprint(t.Out, t.list(true))
+				fmt.Fprint(t.Out, t.list(sections(), true))
 				return nil
 			case len(args) == 0:
-				fmt.Fprintln(t.Out, t.overview())
+				fmt.Fprintln(t.Out, t.firstPage())
 				return nil
 			}
 			found, rest, err := root.Find(args)
-			if err != nil || found == root || len(rest) > 0 {
+			page := t.topicPage(strings.Join(args, " "))
+			if err == nil && found != root && len(rest) == 0 {
+				page = t.helpOn(found)
+			}
+			if page == "" {
 				return t.unknown(args)
 			}
-			fmt.Fprint(t.Out, t.helpOn(found))
+			fmt.Fprint(t.Out, page)
 			return nil
 		},
 	}
@@ -154,7 +164,7 @@ func (t *Tool) helpCommand() *cobra.Command {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return t.commandNames(""), cobra.ShellCompDirectiveNoFileComp
+		return slices.Concat(t.commandNames(""), topicNames(), []string{allTopics}), cobra.ShellCompDirectiveNoFileComp
 	}
 	return cmd
 }

@@ -20,7 +20,7 @@ func programNames() []string {
 func TestHelpFitsIn100Columns(t *testing.T) {
 	t.Parallel()
 	for _, program := range programNames() {
-		calls := [][]string{{"help"}, {"--help"}, {"help", "--list-commands"}, {"help", "help"}, {"help", "completion"}}
+		calls := [][]string{{"help"}, {"--help"}, {"help", "--list-commands"}, {"help", "all"}, {"help", "help"}, {"help", "completion"}}
 		for _, c := range (&Tool{Program: program}).commands() {
 			calls = append(calls, []string{"help", c.name()})
 		}
@@ -45,7 +45,11 @@ func TestHelpFitsIn100Columns(t *testing.T) {
 
 func TestHelpListsEveryCommandUnderItsTopic(t *testing.T) {
 	for _, program := range programNames() {
-		for _, args := range [][]string{{"help"}, {"help", "--list-commands"}} {
+		lists := [][]string{{"help", "all"}, {"help", "--list-commands"}}
+		if IsProgram(program) {
+			lists = append(lists, []string{"help"}, []string{"--help"})
+		}
+		for _, args := range lists {
 			out := runAs(t, program, args...).out
 			for _, c := range (&Tool{Program: program}).commands() {
 				_, rest, _ := strings.Cut(out, "\n"+string(c.section)+":\n\n")
@@ -56,6 +60,43 @@ func TestHelpListsEveryCommandUnderItsTopic(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestFirstPageOfHelpFitsOnOneScreen(t *testing.T) {
+	for _, program := range []string{"warrenctl", "warren ctl"} {
+		page := runAs(t, program, "help").out
+		if lines := strings.Count(page, "\n"); lines > 30 || !strings.Contains(page, "commands:\n   doctor ") || !strings.Contains(page, program+" help all") {
+			t.Errorf("%s: %d lines:\n%s", program, lines, page)
+		}
+		if got := runAs(t, program, "--help"); got.out != page {
+			t.Errorf("%s --help: %+v", program, got)
+		}
+		if got := runAs(t, program, "--quiet"); got.err != page || got.code != exitUsage {
+			t.Errorf("%s without a command: %+v", program, got)
+		}
+	}
+	for _, c := range everydayCommands {
+		if !Knows(c.name) {
+			t.Errorf("the first page lists %s, which is not a command", c.name)
+		}
+	}
+}
+
+func TestHelpTopicsCoverEveryCommand(t *testing.T) {
+	var pages string
+	for _, name := range topicNames() {
+		got := runAs(t, "warrenctl", "help", name)
+		if got.code != 0 || Knows(name) {
+			t.Errorf("the topic %s is hidden by a command, or has failed: %+v", name, got)
+		}
+		pages += got.out
+	}
+	for _, c := range allCommands() {
+		if c.section != help && !regexp.MustCompile(`(?m)^   `+c.name()+`\b`).MatchString(pages) {
+			t.Errorf("no topic lists %s", c.name())
+		}
+	}
+	expectExit(t, runAs(t, "warrenctl", "help", "nonsense"), exitUsage, "'nonsense' not found")
 }
 
 func TestNoOpAndUnsupportedCommandsExitAsDocumentedInHelp(t *testing.T) {

@@ -86,7 +86,7 @@ func shovelCommands() []*command {
 			run: func(c *call, args []string) error {
 				c.out.banner("Restarting dynamic Shovel %s in virtual host %s", args[0], c.vhost)
 				err := c.node.Delete(c.ctx, control.Path("shovels", "vhost", c.vhost, args[0], "restart"), "")
-				return c.succeeded(orMissing(err, noShovel(c)))
+				return c.succeeded(orMissing(err, noShovel(c, args[0])))
 			},
 		},
 		{
@@ -111,11 +111,12 @@ func deleteShovel(c *call, name string, force bool) error {
 	if err == nil {
 		err = c.node.Delete(c.ctx, path, "")
 	}
-	return c.succeeded(orMissing(err, noShovel(c)))
+	return c.succeeded(orMissing(err, noShovel(c, name)))
 }
 
-func noShovel(c *call) error {
-	return &failure{code: exitUnavailable, text: fmt.Sprintf("Shovel with the given name was not found in virtual host '%s'", c.vhost)}
+func noShovel(c *call, name string) error {
+	return &failure{code: exitUnavailable, text: fmt.Sprintf("Shovel with the given name was not found in virtual host '%s'", c.vhost),
+		precise: notInVHost("Shovel", name, c.vhost)}
 }
 
 func federationCommands() []*command {
@@ -160,7 +161,7 @@ func restartFederationLink(c *call, id string) error {
 	if err := c.node.Get(c.ctx, control.Path("federation-links"), &links); err != nil {
 		return err
 	}
-	notFound := &failure{code: exitUnavailable, text: "Link with the given ID was not found"}
+	notFound := &failure{code: exitUnavailable, text: "Link with the given ID was not found", precise: "Federation link '" + id + "' does not exist"}
 	for _, l := range links {
 		if l.ID == id {
 			err := c.node.Delete(c.ctx, control.Path("federation-links", "vhost", l.VHost, id, cmp.Or(l.Node, "unassigned"), "restart"), "")

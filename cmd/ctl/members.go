@@ -80,7 +80,7 @@ func forgetNode(c *call, name string, force bool) error {
 			err = &failure{code: exitUnavailable,
 				text: fmt.Sprintf("RabbitMQ on node %s must be stopped with 'rabbitmqctl -n %s stop_app' before it can be removed"+stillRunningHint, name, name)}
 		case http.StatusNotFound:
-			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster."}
+			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster.", precise: "Node '" + name + "' is not in the cluster."}
 		case http.StatusPreconditionFailed:
 			err = &failure{code: exitSoftware, text: r.Reason, remedy: "only if the node can never start again, use --force. " +
 				"Messages that only this node has are then lost, and the queue groups may need recover_queues."}

@@ -116,7 +116,7 @@ func TestForgetClusterNodeRefusals(t *testing.T) {
 	}{
 		{"b", "RabbitMQ on node b must be stopped with 'rabbitmqctl -n b stop_app' before it can be removed" + stillRunningHint, exitUnavailable},
 		{"a", "RabbitMQ on node a must be stopped with 'rabbitmqctl -n a stop_app' before it can be removed" + stillRunningHint, exitUnavailable},
-		{"x", "The node selected is not in the cluster.", exitUnavailable},
+		{"x", "Node 'x' is not in the cluster.", exitUnavailable},
 	} {
 		if r := run(t, nodes[0].dir, "forget_cluster_node", tt.node); r.err != "Error:\n"+tt.want+"\n" || r.code != tt.code {
 			t.Errorf("forget_cluster_node %s: %+v, want %s (%d)", tt.node, r, tt.want, tt.code)

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,10 +72,6 @@ func changeDeliveries(c *call, verb, name, action string) error {
 	return c.succeeded(orMissing(err, noObject()))
 }
 
-func noObject() error {
-	return &failure{code: exitData, text: "Object (queue, stream, exchange, etc) was not found", bare: true}
-}
-
 func deleteQueue(c *call, name string, ifEmpty, ifUnused, force bool) error {
 	if name == "" {
 		return badArgument("Bad argument: queue name cannot be an empty string")
@@ -105,7 +102,7 @@ func deleteQueue(c *call, name string, ifEmpty, ifUnused, force bool) error {
 		err = c.node.Delete(c.ctx, path+"?"+q.Encode(), "")
 	}
 	if isMissing(err) {
-		return &failure{code: exitUsage, text: "No such queue was found"}
+		return &failure{code: exitUsage, text: "No such queue was found", precise: describeMissing(err)}
 	}
 	if r, ok := errors.AsType[*control.Refusal](err); ok && !isNotFound(err) {
 		reason := r.Reason
@@ -204,7 +201,7 @@ func declareError(c *call, err error) error {
 	case hasCode(err, errcode.VHostNotFound):
 		return noVHost(c.vhost)
 	case isMissing(err):
-		return &failure{code: exitData, text: r.Reason}
+		return &failure{code: exitData, text: describeMissing(err)}
 	case r.Code == http.StatusBadRequest:
 		return &failure{code: exitUsage, text: r.Reason}
 	}
@@ -304,6 +301,18 @@ func (b *binding) path(vhost string, ends []string) string {
 	return control.Path("bindings", vhost, "e", ends[0], kind, ends[1])
 }
 
+// findEnds looks up the source and the destination, because the API does not say which of them is missing.
+func (b *binding) findEnds(c *call, ends []string) error {
+	kind := "queues"
+	if b.toExchange {
+		kind = "exchanges"
+	}
+	if err := c.node.Get(c.ctx, control.Path("exchanges", c.vhost, ends[0]), new(any)); err != nil {
+		return err
+	}
+	return c.node.Get(c.ctx, control.Path(kind, c.vhost, ends[1]), new(any))
+}
+
 const bindingUse = " [--vhost <vhost>] [--routing-key <key>] [--arguments <json>] [--to-exchange] <exchange> <destination>"
 
 func declareBinding() *command {
@@ -318,6 +327,9 @@ func declareBinding() *command {
 				return err
 			}
 			err = c.node.Post(c.ctx, b.path(c.vhost, args), map[string]any{"routing_key": b.key, "arguments": arguments}, nil)
+			if isMissingInPath(err) {
+				err = cmp.Or(b.findEnds(c, args), err)
+			}
 			return c.succeeded(declareError(c, err))
 		},
 	}
@@ -347,7 +359,8 @@ func deleteBinding() *command {
 					return c.succeeded(c.node.Delete(c.ctx, b.path(c.vhost, args)+"/"+url.PathEscape(one.Properties), ""))
 				}
 			}
-			return noObject()
+			return &failure{code: exitData, bare: true, text: fmt.Sprintf(
+				"Exchange '%s' has no binding to '%s' with the routing key '%s' and these arguments in vhost '%s'", args[0], args[1], b.key, c.vhost)}
 		},
 	}
 }

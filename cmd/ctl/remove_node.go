@@ -95,7 +95,7 @@ func removeNode(c *call, name string, discard bool) error {
 	}
 	var r nodeRemoval
 	if err := c.node.Request(c.ctx, http.MethodPut, path, nil, &r); err != nil {
-		return removalFailure(c, err)
+		return removalFailure(c, err, name)
 	}
 	if err := r.await(c); err != nil {
 		return err
@@ -115,7 +115,7 @@ func removeNode(c *call, name string, discard bool) error {
 func cancelRemoval(c *call, name string) error {
 	var r nodeRemoval
 	if err := c.node.Get(c.ctx, removalPath(name), &r); err != nil {
-		return removalFailure(c, err)
+		return removalFailure(c, err, name)
 	}
 	if r.State == "member" {
 		c.out.banner("Node %s is not being removed, so there is nothing to cancel.", r.Node)
@@ -244,7 +244,7 @@ func (r *nodeRemoval) warnOfCriticalNodes(c *call) {
 func previewRemoval(c *call, name string, discard bool) error {
 	var r nodeRemoval
 	if err := c.node.Get(c.ctx, removalPath(name), &r); err != nil {
-		return removalFailure(c, err)
+		return removalFailure(c, err, name)
 	}
 	switch lost := r.NonDurable.Messages; {
 	case r.State != "member":
@@ -267,7 +267,7 @@ func previewRemoval(c *call, name string, discard bool) error {
 
 const nonDurableRemedy = "consume or move these messages first, or pass --delete-non-durable. --dry-run lists the queues."
 
-func removalFailure(c *call, err error) error {
+func removalFailure(c *call, err error, name string) error {
 	r, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case isMissing(err):
@@ -276,7 +276,7 @@ func removalFailure(c *call, err error) error {
 			return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s runs an older release, which does not support remove_node.", self),
 				remedy: "upgrade all nodes to Warren 0.4.0, or stop the node that you want to remove and use forget_cluster_node."}
 		}
-		return &failure{code: exitUnavailable, text: "The node selected is not in the cluster.", remedy: "cluster_status lists the members."}
+		return &failure{code: exitUnavailable, text: "Node '" + name + "' is not in the cluster.", remedy: "cluster_status lists the members."}
 	case refused && r.Code == http.StatusPreconditionFailed:
 		return &failure{code: exitUnavailable, text: r.Reason, remedy: nonDurableRemedy}
 	}

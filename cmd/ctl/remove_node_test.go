@@ -56,7 +56,7 @@ func TestNodeRemovalCommands(t *testing.T) {
 		{"nothing to cancel", "remove_node n2 --cancel", []string{`{"node":"n2","state":"member"}`}, 0, []string{"Node n2 is not being removed"}},
 		{"too late to cancel", "remove_node n2 --cancel", []string{behind, `404 {"reason":"Not Found"}`}, exitUnavailable, []string{"n2 has already been removed"}},
 		{"wrong name", "remove_node n9", []string{`404 {"reason":"Not Found"}`, `{"node":"n1","state":"member"}`}, exitUnavailable,
-			[]string{"not in the cluster", "cluster_status lists the members.\n"}},
+			[]string{"Node 'n9' is not in the cluster", "cluster_status lists the members.\n"}},
 		{"through an older node", "remove_node n2", []string{`404 {"reason":"Not Found"}`}, exitUnavailable, []string{"n1 runs an older release"}},
 		{"forget waits", "forget_cluster_node n2", []string{behind, removed}, 0, []string{"catch up: [7]", "would cause an outage"}},
 		{"forget through an older node", "forget_cluster_node n2", []string{`404 {"reason":"Not Found"}`}, 0, []string{"older version"}},

@@ -101,7 +101,8 @@ func enableFlags(c *call, name string) error {
 			if err != nil {
 				return err
 			}
-			return &failure{code: exitUsage, text: "This feature flag is not supported by node " + node}
+			return &failure{code: exitUsage, text: "This feature flag is not supported by node " + node,
+				precise: fmt.Sprintf("Feature flag '%s' is not supported by node %s", name, node)}
 		}
 		if err != nil {
 			return err

@@ -22,7 +22,8 @@ func finishStreamCopy() *command {
 			for _, q := range report.Queues {
 				switch q.State {
 				case restore.Missing:
-					return &failure{code: exitUnavailable, text: "The stream does not exist", remedy: partitionHint(c, args[0])}
+					return &failure{code: exitUnavailable, text: "The stream does not exist",
+						precise: notInVHost("Stream", args[0], c.vhost), remedy: partitionHint(c, args[0])}
 				case restore.Failed:
 					return &failure{code: exitUnavailable, text: "Cannot finish the copy: " + q.Reason}
 				default:

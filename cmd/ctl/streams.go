@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // streamCommands returns the commands of RabbitMQ's stream plugin, and Warren's commands for stored offsets.
@@ -28,7 +30,7 @@ func streamPath(c *call, stream string, rest ...string) string {
 // streamFailure replaces the API's generic text for a missing stream.
 func streamFailure(c *call, err error, stream string) error {
 	if isMissingInPath(err) {
-		return &failure{code: exitUnavailable, text: "The stream does not exist", remedy: partitionHint(c, stream)}
+		return &failure{code: exitUnavailable, text: "The stream does not exist", precise: describeMissing(err), remedy: partitionHint(c, stream)}
 	}
 	return err
 }
@@ -209,6 +211,9 @@ func activateStreamConsumer() *command {
 			}
 			c.out.banner("Activating a consumer in the group ...")
 			err := c.node.Send(c.ctx, http.MethodPost, streamPath(c, n.stream, "groups", n.reference, "activate"), row{})
+			if hasCode(err, errcode.NotFound) {
+				return n.noGroup(c)
+			}
 			return c.finished(streamFailure(c, err, n.stream), "OK")
 		},
 	}
@@ -330,16 +335,21 @@ type streamGroup struct {
 	Members   []row
 }
 
+func (n *consumerName) noGroup(c *call) *failure {
+	return &failure{code: exitUnavailable, text: "The group does not exist",
+		precise: fmt.Sprintf("Stream '%s' in vhost '%s' has no consumer group '%s'", n.stream, c.vhost, n.reference)}
+}
+
 // members returns the members of the selected group.
 func (n *consumerName) members(c *call) ([]row, error) {
 	if err := n.check(); err != nil {
 		return nil, err
 	}
 	var groups []streamGroup
-	noGroup := &failure{code: exitUnavailable, text: "The group does not exist"}
+	noGroup := n.noGroup(c)
 	switch err := c.node.Get(c.ctx, streamPath(c, n.stream, "groups"), &groups); {
 	case isMissing(err):
-		noGroup.remedy = partitionHint(c, n.stream)
+		noGroup.precise, noGroup.remedy = describeMissing(err), partitionHint(c, n.stream)
 	case err != nil:
 		return nil, err
 	}

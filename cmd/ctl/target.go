@@ -33,7 +33,8 @@ type target struct {
 	ca, cert, key                         string
 	insecure                              bool
 
-	env func(string) string
+	env      func(string) string
+	overHTTP bool // true once the node has been selected by its URL
 }
 
 func (t *target) flags(f *pflag.FlagSet, env func(string) string) {
@@ -118,6 +119,7 @@ func isNamed(dir, name string) bool {
 }
 
 func (t *target) remote(address string) (*control.Client, error) {
+	t.overHTTP = true
 	secure, err := t.tls()
 	if err != nil {
 		return nil, err

@@ -43,7 +43,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 	if err == nil {
 		return 0
 	}
-	f := t.failureOf(err)
+	f := t.failureOf(err).wordedFor(t.Program)
 	if text := f.output(t.formatter); text != "" {
 		fmt.Fprintln(t.Err, printable(text))
 	}
@@ -61,7 +61,7 @@ func (t *Tool) root() *cobra.Command {
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return &failure{code: exitUsage, text: t.overview(), bare: true}
+				return &failure{code: exitUsage, text: t.firstPage(), bare: true}
 			}
 			return t.unknown(args)
 		},
@@ -155,10 +155,11 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 	return err
 }
 
-// misused returns a usage error.
+// misused returns a usage error, which ends with the usage line and the valid columns.
 func (t *Tool) misused(cmd *cobra.Command, why string) *failure {
-	return &failure{code: exitUsage, bare: true, text: fmt.Sprintf("Error (argument validation): %s\nArguments given:\n\t%s\n\nUsage\n\n%s",
-		why, strings.Join(t.rawArgs, " "), t.usage(cmd))}
+	text := fmt.Sprintf("Error (argument validation): %s\nArguments given:\n\t%s\n\nUsage\n\n%s\n%s",
+		why, strings.Join(t.rawArgs, " "), t.usage(cmd), columnHelp(findCommand(cmd)))
+	return &failure{code: exitUsage, bare: true, text: strings.TrimSuffix(text, "\n")}
 }
 
 // commonUsage appears in every usage line, between the program name and the command name.
