@@ -1,5 +1,6 @@
 // The way to the HTTP API: the public one, which any other tool may use as well.
 import { signal } from "./html.js";
+import { parseResponse } from "./response.js";
 import { session, logout } from "./session.js";
 
 /** The warnings that came with the latest successful change, such as a policy key that has no effect.
@@ -51,7 +52,7 @@ export async function request(method, target, body, { headers = {}, signal } = {
     throw new Refusal(0, "Cannot reach the node. Check that it is running and that your network connection works.");
   }
   const text = await answer.text();
-  const value = text && answer.headers.get("content-type")?.includes("json") ? JSON.parse(text) : text;
+  const value = text && answer.headers.get("content-type")?.includes("json") ? parseResponse(text) : text;
   if (answer.status === 401 && value?.error !== "not_authorised") logout(); // "not_authorised" is known, and may not
   if (!answer.ok) throw Object.assign(new Refusal(answer.status, value?.reason || value?.error || answer.statusText), { body: value });
   if (method !== "GET") warnings.value = warningsIn(answer.headers.get("warning"));

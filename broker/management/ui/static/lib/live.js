@@ -2,6 +2,7 @@
 // it, opened again when something else is looked at or when it breaks. It is read with
 // fetch, since an EventSource sends no credentials.
 import { signal, effect } from "./html.js";
+import { parseResponse } from "./response.js";
 import { session, logout } from "./session.js";
 
 /** Whether the node still tells what happens. */
@@ -75,7 +76,7 @@ async function read(body, ended) {
     rest = events.pop();
     for (const event of events) {
       const data = event.split("\n").find((line) => line.startsWith("data: "));
-      if (data) heard(JSON.parse(data.slice(6)));
+      if (data) heard(parseResponse(data.slice(6)));
     }
   }
 }

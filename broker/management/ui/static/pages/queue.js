@@ -14,6 +14,7 @@ import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Place } from "../parts/place.js";
 import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Redirect, Section, Trouble } from "../parts/small.js";
+import { DeadLetters } from "../parts/deadletters.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
 import { FairBacklogs, unackedLimitFacts } from "../parts/jobs.js";
 import { Ledger } from "../parts/ledger.js";
@@ -27,7 +28,7 @@ import { Scheduled } from "../parts/scheduled.js";
 import { consumerColumns, publisherColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
 
-const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", settings: "Settings", replicas: "Replicas", bindings: "Bindings" };
+const tabs = { "": "Overview", messages: "Messages", "dead-letters": "Dead letters", scheduled: "Scheduled", settings: "Settings", replicas: "Replicas", bindings: "Bindings" };
 
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
@@ -43,7 +44,7 @@ export function OneQueue({ name: [vhost, name] }) {
   if (q.type === "stream") return html`<${Redirect} to=${link(["streams", vhost, name], route.value.query)} />`;
   past.add(at, q);
   const tab = route.value.query.tab || "";
-  const View = { "": Overview, messages: Messages, scheduled: Scheduled, settings: Settings, replicas: Replicas, bindings: Bindings }[tab] || Overview;
+  const View = { "": Overview, messages: Messages, "dead-letters": DeadLetters, scheduled: Scheduled, settings: Settings, replicas: Replicas, bindings: Bindings }[tab] || Overview;
   return html`
     <h1>${name} ${queueState(q)} ${moveBadge(q)} <${FindingsBadge} q=${q} /> <${Place} /></h1>
     <${Trouble} error=${error} />
