@@ -69,21 +69,24 @@ func (r *Report) headlineRows() []row {
 	return r.rows(func(row row) bool { return row.isHeadline(IDClassic) || row.isHeadline(IDRabbitMQ) })
 }
 
-// readmeTable is the headline table without RabbitMQ's own figures.
+// readmeTable has the headline rows that are rates, without RabbitMQ's own figures.
 func (r *Report) readmeTable() string {
-	lines := [][]string{{"Workload", "Figure", "Warren", "vs. quorum queues", "vs. classic queues"}}
+	lines := [][]string{{"Workload", "Warren, per second", "vs. quorum queues", "vs. classic queues"}}
 	for _, row := range r.headlineRows() {
+		if !row.figure.moreIsBetter {
+			continue
+		}
 		ratio := func(reference string) string {
 			return formatRatios(r.pairedRatio(row.key, row.figure, IDWarren, reference))
 		}
 		warren := number(r.summary(IDWarren, row.key, row.figure).median)
-		lines = append(lines, []string{row.title(), row.figure.title, warren, ratio(IDRabbitMQ), ratio(IDClassic)})
+		lines = append(lines, []string{row.title(), warren, ratio(IDRabbitMQ), ratio(IDClassic)})
 	}
 	rabbitMQ, _ := r.broker(IDRabbitMQ)
 	version, _, _ := strings.Cut(rabbitMQ.Version, " ")
 	return fmt.Sprintf("%s\nA ratio above 1x means that Warren is better than RabbitMQ %s. A range that includes 1x is a tie.\n"+
 		"Three nodes and the clients shared %d CPU cores.\n",
-		markdownTable(lines, 2), version, r.Machine.Cores)
+		markdownTable(lines, 1), version, r.Machine.Cores)
 }
 
 // slowerTable lists the workloads in which another broker beats Warren. Against RabbitMQ's replicated queues and streams, it compares

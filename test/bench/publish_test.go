@@ -118,7 +118,10 @@ func TestOneRunGeneratesThePageTheTablesAndTheReadme(t *testing.T) {
 			"| 2.0x (2.0–2.0) | 4.0x (4.0–4.0) | 5.0x (5.0–5.0) | <!-- end generated: many-queues",
 		"| 60 queues, 100 unconfirmed | CPU µs per publish | 100 ±0% | 160 ±0% | 1.60x (1.60–1.60) | <!-- end generated: scale-out",
 	)
-	checkContains(t, readFile(t, root, readme), "| Saturated, 1 KiB | CPU µs per message | 100 | 4.0x (4.0–4.0) | 2.0x (2.0–2.0) |")
+	checkContains(t, readFile(t, root, readme),
+		"-: | | Consume with a prefetch count of 1 | 400 | 4.0x (4.0–4.0) | 2.0x (2.0–2.0) | "+
+			"| Publish and wait for the confirm | 400 | 4.0x (4.0–4.0) | 2.0x (2.0–2.0) | "+
+			"| 64 publishers that wait for confirms | 400 | 4.0x (4.0–4.0) | 2.0x (2.0–2.0) | A ratio above 1x")
 	checkContains(t, readFile(t, root, referencePage),
 		"| `commit-each`, 32 clients | Operations/s | 200 ±0% | 100 ±0% | 400 ±0% |",
 		"### Streams on 3 nodes | Workload | Figure | RabbitMQ stream | warren | Warren vs. RabbitMQ |",

@@ -43,7 +43,7 @@ func TestEveryCodeBlockIsTested(t *testing.T) {
 				if !exists(b.ShownBy, tests) {
 					t.Errorf("%s: there is no %q that shows\n%s", name, b.ShownBy, b.Text)
 				}
-			case b.Language == "sh", b.Language == "python" && name == "README.md":
+			case b.Language == "sh":
 			case b.Language != "" || command.MatchString(b.Text): // only program output needs no test: a block with no language and no command
 				t.Errorf("%s: no test runs this, in %q:\n%s", name, b.Language, b.Text)
 			}

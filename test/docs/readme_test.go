@@ -23,12 +23,24 @@ import (
 // usual lists the ports used by `make run`. The STOMP ports are omitted, because `make run` skips them if the port offset is too large.
 var usual = []int{1883, 1884, 1885, 5552, 5553, 5554, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
 
-// TestReadme follows a new user's steps. It starts `make run` in an empty directory, runs the examples from the README and the "Getting
-// started" guide, and sends Ctrl-C.
+// TestReadme follows a new user's steps in the README and in the "Getting started" guide. Both kill a node, so each has its own cluster.
 func TestReadme(t *testing.T) {
 	if _, err := cluster.Binary(); err != nil { // build before the time limit starts
 		t.Fatal(err)
 	}
+	t.Run("README", func(t *testing.T) {
+		// The added command shows that the killed node was the queue's leader.
+		commands := strings.Replace(shell(read(t, "../../README.md")), "\nkill ", "\nwarrenctl list_queues name leader\nkill ", 1)
+		failover := regexp.MustCompile(`(?s)\nhello\s+node1\s.*cat data/node1/lock.*kill -9.*\nHello, Warren\nStill here\n`)
+		if output := follow(t, commands); !failover.MatchString(output) {
+			t.Errorf("the README shows no failover of the queue hello from node1:\n%s", output)
+		}
+	})
+	t.Run("Getting started", func(t *testing.T) { checkFailover(t, follow(t, shell(read(t, started)))) })
+}
+
+// follow starts `make run` in an empty directory, runs the commands, and sends Ctrl-C. It returns the output of the commands.
+func follow(t *testing.T, commands string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	offset, err := ports.Offset(usual...)
@@ -38,17 +50,11 @@ func TestReadme(t *testing.T) {
 	begin := time.Now()
 	stop := makeRun(ctx, t, folder, "run", offset)
 	t.Logf("make run serves after %.1f s", time.Since(begin).Seconds())
-
-	readme := read(t, "../../README.md")
-	program := exec.CommandContext(ctx, "/usr/bin/python3", "-c", moved(blocks(readme, "python"), offset)) // the system Python has pika
-	if out, err := program.CombinedOutput(); err != nil || !strings.Contains(string(out), "Hello, Warren") {
-		t.Errorf("the program says %q, %v", out, err)
-	}
-	run(ctx, t, folder, bin, moved(shell(readme), offset))
-	checkFailover(t, run(ctx, t, folder, bin, moved(shell(read(t, started)), offset)))
+	output := run(ctx, t, folder, bin, moved(commands, offset))
 	interrupted := time.Now()
 	stop()
 	t.Logf("exited %.1f s after Ctrl-C", time.Since(interrupted).Seconds())
+	return output
 }
 
 // checkFailover checks the output of the guide's commands. The killed node must have been the queue's leader, and the new leader must have
