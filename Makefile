@@ -12,6 +12,11 @@ TAGS    := grpcnotrace
 # PGO names a CPU profile for profile-guided optimization, or is "off". Compiling with a profile recompiles every package,
 # so by default only images and releases use one, which is deploy/pgo/cpu.pprof.
 PGO     ?=
+# For releases. PLATFORMS is a list such as "linux/amd64 linux/arm64", and empty means all.
+# REGISTRY is a host and a path, such as registry.example.org/owner. TAG is the Git tag.
+PLATFORMS ?=
+REGISTRY ?=
+TAG     ?=
 FUZZTIME ?= 10s
 SCHEDULES ?= 200
 CHECKS  ?= 100000
@@ -61,6 +66,19 @@ image-shell: rootfs-shell ## build the image with a shell, $(SHELL_IMAGE), which
 release: $(TOOLS)/cyclonedx-gomod ## build archives, Debian packages, bills of materials and checksums in bin/release
 	./deploy/release '$(VERSION)' $(PLATFORMS)
 
+.PHONY: release-deps release-check release-images release-upload helm
+release-deps: ## install the Debian packages that release-images and release-upload need
+	@./test/deps publish
+
+release-check: ## fail unless TAG matches the version in cmd/buildinfo and in the Helm chart
+	@./deploy/publish/check
+
+release-images: ## after make release, add the multi-platform images, the chart and the Compose files for REGISTRY; pushes nothing
+	./deploy/publish/images
+
+release-upload: release-check ## publish bin/release in REGISTRY and as the GitHub release of TAG; never replaces published content
+	./deploy/publish/upload
+
 .PHONY: pgo-profile
 pgo-profile: build ## record deploy/pgo/cpu.pprof, the CPU profile that images and releases are compiled with
 	./deploy/pgo/record '$(BIN)/warren' $(OFFSET)
@@ -86,8 +104,8 @@ chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not r
 	$(GO) build -trimpath -tags $(TAGS),clockfault -ldflags '$(LDFLAGS)' -o '$(BIN)/warren-clockfault' ./cmd/warren
 	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren-clockfault}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
-test-compose: deps nodejs ## test the images, the Compose file and Testcontainers on a Docker engine
-	$(GO) test -tags system,long ./test/compose -count=1 -v -timeout 30m -engine
+test-compose: deps nodejs helm ## test the images, the Compose file, Testcontainers and the publishing of a release on a Docker engine
+	$(GO) test -tags system,long ./test/compose -count=1 -v -timeout 60m -engine
 
 test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/operate/deploying.md and the cluster operator's requirements on a real cluster; needs root
 	$(GO) test -tags system,long ./test/kubernetes -count=1 -v -timeout 60m -cluster
@@ -108,6 +126,11 @@ nodejs: $(BIN)/nodejs/.made ## install the Node.js release that Testcontainers n
 $(BIN)/nodejs/.made: test/compose/testcontainers/node/nodejs.yaml
 	$(from-conda-forge)
 
+helm: $(BIN)/helm/.made ## install Helm, which test-compose needs
+
+$(BIN)/helm/.made: test/compose/helm.yaml
+	$(from-conda-forge)
+
 seaweedfs: $(BIN)/seaweedfs/.made ## install SeaweedFS, the object store of the tests, from conda-forge in bin/seaweedfs
 
 $(BIN)/seaweedfs/.made: test/internal/seaweed/seaweedfs.yaml
@@ -120,7 +143,7 @@ $(BIN)/actionlint/.made: test/lint/actionlint.yaml
 
 check: lint race fuzz ## run the linters, the race detector and the fuzz targets
 
-lint: ## run the linters for Go, JavaScript, Python and the workflow, and check the generated files
+lint: ## run the linters for Go, JavaScript, Python and the workflows, and check the generated files
 	@./test/all lint
 
 generated: ## generate code and documents, and fail if that changed a file

@@ -13,7 +13,7 @@
 
 x-node: &node
   image: &image "${WARREN_IMAGE:-warren}"
-  pull_policy: never # the project publishes no image
+  pull_policy: never # the image is built locally
   env_file: "tiering/${WARREN_TIERING:-off}.env" # a profile can add services, but cannot change the settings of others
   environment:
     WARREN_EXPECT: "3"

@@ -47,16 +47,13 @@ type project struct {
 // returns when clients can connect. The project is removed when the test ends. The options can change its command and its environment.
 func up(ctx context.Context, t *testing.T, options ...func(*project)) *project {
 	t.Helper()
-	p := &project{name: fmt.Sprintf("warren-test-%d", os.Getpid()), command: []string{"docker-compose"}, ids: make(map[string]string)}
+	p := &project{name: fmt.Sprintf("warren-test-%d", os.Getpid()), command: composeCommand(ctx), ids: make(map[string]string)}
 	free, err := ports.Addresses(5)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.amqp, p.management, p.stomp, p.mqtt, p.stream = free[0], free[1], free[2], free[3], free[4]
 	streamHost, streamPort, _ := strings.Cut(p.stream, ":")
-	if exec.CommandContext(ctx, "docker", "compose", "version").Run() == nil {
-		p.command = []string{"docker", "compose"}
-	}
 	p.env = append(os.Environ(), "WARREN_IMAGE="+p.name, "WARREN_AMQP_PORT="+p.amqp, "WARREN_MANAGEMENT_PORT="+p.management,
 		"WARREN_STOMP_PORT="+p.stomp, "WARREN_MQTT_PORT="+p.mqtt, "WARREN_STREAM_BIND="+streamHost+":", "WARREN_STREAM_HOST="+streamHost, "WARREN_STREAM_PORT="+streamPort)
 	p.env = append(p.env, "PGO=off") // the builder image has only packages that were compiled without a profile
@@ -70,6 +67,13 @@ func up(ctx context.Context, t *testing.T, options ...func(*project)) *project {
 		p.ids[node] = p.must(ctx, t, p.compose("ps", "-q", node)...)
 	}
 	return p
+}
+
+func composeCommand(ctx context.Context) []string {
+	if exec.CommandContext(ctx, "docker", "compose", "version").Run() == nil {
+		return []string{"docker", "compose"}
+	}
+	return []string{"docker-compose"}
 }
 
 // clone copies the source tree for the image build. If the Dockerfile's Go builder image is missing, clone pulls or builds it.

@@ -1,7 +1,7 @@
 # Number of nodes. Under load, new nodes take over a share of the queues. Before you lower it, read docs/operate/deploying.md.
 replicas: 3
 
-# Set these first. The project publishes no image: build one with `make image IMAGE=...` and push it to your registry.
+# Set these first: build an image with `make image IMAGE=...` and push it to your registry.
 # The default cannot be pulled, because the domain .invalid is reserved and never resolves.
 image:
   repository: build-it-first.invalid/warren
