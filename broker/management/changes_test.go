@@ -42,6 +42,8 @@ var exampleBodies = map[string]string{
 	"PUT /api/parameters/":                                        `{"value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}}`,
 	"PUT /api/policies/":                                          `{"pattern":"^q","definition":{"max-length":5}}`,
 	"PUT /api/operator-policies/":                                 `{"pattern":"^q","definition":{"max-length":5}}`,
+	"POST /api/policies/{vhost}/{name}/preview":                   `{"pattern":"^q","definition":{"max-length":1}}`,
+	"POST /api/operator-policies/{vhost}/{name}/preview":          `{"pattern":"^q","definition":{"max-length":1}}`,
 	"PUT /api/permissions/":                                       `{"configure":"","write":".*","read":".*"}`,
 	"PUT /api/topic-permissions/":                                 `{"exchange":"x","write":"^a","read":"^b"}`,
 	"PUT /api/vhost-limits/":                                      `{"value":9}`,
@@ -77,6 +79,8 @@ var exampleBodies = map[string]string{
 
 // silent lists the routes that are not audited. Apart from publishing or getting messages, they change nothing.
 var silent = []string{
+	"POST /api/policies/{vhost}/{name}/preview", "POST /api/policies/{vhost}/{name}/delete-preview",
+	"POST /api/operator-policies/{vhost}/{name}/preview", "POST /api/operator-policies/{vhost}/{name}/delete-preview",
 	"POST /api/login", "DELETE /api/login", "POST /api/warren/authenticate", "POST /api/warren/restore/check",
 	"POST /api/exchanges/{vhost}//publish", "POST /api/exchanges/{vhost}/{exchange}/publish", "POST /api/queues/{vhost}/{queue}/get",
 	"POST /api/queues/{vhost}/{queue}/actions", "POST /api/vhosts/{vhost}/start/{node}", "PUT /api/feature-flags/{name}/enable",

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/optional/tunnel"
 )
 
@@ -80,8 +81,7 @@ func (s *Server) wire() error {
 		permissions.Routes(),
 		(&accounts.Limits{Defs: defs, Audit: s.audit, Access: cfg.Access, Quotas: cfg.Core.Quotas}).Routes(),
 		s.attempts.Routes(),
-		(&parameters.Policies{Defs: defs, Audit: s.audit}).Routes(),
-		(&parameters.Policies{Defs: defs, Audit: s.audit, Operator: true, Closed: cfg.Restrictions.operatorPolicies()}).Routes(),
+		s.policyRoutes(defs, peers),
 		params.Routes(),
 		globals.Routes(),
 		s.links.Routes(),
@@ -113,6 +113,20 @@ func (s *Server) wire() error {
 		s.login.routes(),
 		(&documentAPI{version: cfg.Version, gate: s.gate}).routes(),
 	))
+}
+
+// policyRoutes returns the routes for both kinds of policies, their previews, and the settings that they can have.
+func (s *Server) policyRoutes(defs api.Catalog, peers nodequery.Client) []api.Route {
+	routes := (&parameters.Settings{Defs: defs}).Routes()
+	leaderOf := func(q *topology.Queue) string { return s.cfg.Queues.Place(q).Leader }
+	for _, policies := range []*parameters.Policies{
+		{Defs: defs, Audit: s.audit},
+		{Defs: defs, Audit: s.audit, Operator: true, Closed: s.cfg.Restrictions.operatorPolicies()},
+	} {
+		previews := &parameters.PolicyPreviews{Policies: policies, Peers: peers, LeaderOf: leaderOf, Memory: s.gate.Memory}
+		routes = slices.Concat(routes, policies.Routes(), previews.Routes())
+	}
+	return routes
 }
 
 func newGate(cfg *Config, defs api.Catalog) *api.Gate {

@@ -132,6 +132,7 @@ var recipes = []recipe{
 	{match: `^(PUT|DELETE) /api/topic-permissions/`, names: "vhost=v0", body: `{"exchange":"probe","write":".*","read":".*"}`},
 	{match: `^(PUT|DELETE) .*-limits/`, names: "name=max-connections", body: `{"value":100000}`},
 	{match: `^(PUT|DELETE) .*policies/`, names: "name=scratch", body: `{"pattern":"^work$","definition":{"max-length":1000}}`},
+	{match: `^POST .*policies/`, body: `{"pattern":"","definition":{"max-length":1}}`},
 	{match: `^(PUT|DELETE) /api/parameters/`, names: "name=scratch", body: `{"value":{"uri":"amqp://127.0.0.1:1"}}`},
 	{match: `^(PUT|DELETE) /api/global-parameters/`, names: "name=scratch", body: `{"value":1}`},
 	{match: `/api/shovels/vhost/|/api/warren/links/.*/restart`, names: "kind=shovel", prepare: (*site).addShovel},

@@ -26,24 +26,37 @@ type Policies struct {
 
 // Routes returns the route table.
 func (s *Policies) Routes() []api.Route {
-	path, tag := "/api/policies", api.Policymaker
-	if s.Operator {
-		path, tag = "/api/operator-policies", api.Administrator
-	}
-	one := path + "/{vhost}/{name}"
+	set, del := s.changeRoutes()
 	return []api.Route{
 		{
-			Match: "GET " + path + " " + path + "/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Match: "GET " + s.path() + " " + s.path() + "/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
 			Cost: api.Total, Handler: api.ListOf(s.all), Query: api.Listing, Response: []PolicyJSON{},
 		},
-		{Match: "GET " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.get, Response: PolicyJSON{}},
-		{
-			Match: "PUT " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed,
-			Cost: api.Total, Handler: s.put, Creates: true, Body: "pattern:string! definition:object! priority:integer apply-to:string",
-		},
-		{Match: "DELETE " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Cost: api.Total, Handler: s.del},
+		{Match: "GET " + s.onePath(), Tag: set.Tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.get, Response: PolicyJSON{}},
+		set, del,
 	}
 }
+
+func (s *Policies) changeRoutes() (set, del api.Route) {
+	tag := api.Policymaker
+	if s.Operator {
+		tag = api.Administrator
+	}
+	set = api.Route{
+		Match: "PUT " + s.onePath(), Tag: tag, VHost: api.VHostAccess, Closed: s.Closed,
+		Cost: api.Total, Handler: s.put, Creates: true, Body: "pattern:string! definition:object! priority:integer apply-to:string",
+	}
+	return set, api.Route{Match: "DELETE " + s.onePath(), Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Cost: api.Total, Handler: s.del}
+}
+
+func (s *Policies) path() string {
+	if s.Operator {
+		return "/api/operator-policies"
+	}
+	return "/api/policies"
+}
+
+func (s *Policies) onePath() string { return s.path() + "/{vhost}/{name}" }
 
 // PolicyJSON is a policy in listings and exports.
 type PolicyJSON struct {
@@ -95,17 +108,35 @@ func (s *Policies) get(w http.ResponseWriter, _ *http.Request, p api.Params) err
 	return api.ReplyFound(w, j, ok)
 }
 
-func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) error {
+// parse reads and validates the policy in a request. The state machine checks the cluster level.
+func (s *Policies) parse(r *http.Request, p api.Params) (policy.Policy, error) {
 	f, err := s.Defs.BodyIn(r, p, "pattern", "definition")
 	if err != nil {
-		return err
+		return policy.Policy{}, err
 	}
 	x, reason := spec.Policy(p["name"], f)
 	if reason == "" {
 		reason = spec.CheckPolicy(&x, s.Operator)
 	}
 	if reason != "" {
-		return api.BadRequest(reason)
+		return x, api.BadRequest(reason)
+	}
+	return x, nil
+}
+
+// keyWarnings returns the warnings that do not depend on the matching queues.
+func (s *Policies) keyWarnings(vhost string, definition map[string]any) []string {
+	warnings := append(spec.PolicyWarnings(definition), arguments.PolicyWarnings(definition)...)
+	s.Defs.View(func(t *topology.Topology) {
+		warnings = append(warnings, spec.UpstreamWarnings(t, vhost, definition)...)
+	})
+	return warnings
+}
+
+func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	x, err := s.parse(r, p)
+	if err != nil {
+		return err
 	}
 	_, known := s.one(p)
 	if err := api.CheckNew(r, known, "policy %q in virtual host %q", x.Name, p["vhost"]); err != nil {
@@ -114,9 +145,8 @@ func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) err
 	if _, err := s.Audit.Apply(r, topology.SetPolicy{VHost: p["vhost"], Operator: s.Operator, Policy: x}); err != nil {
 		return err
 	}
-	warnings := append(spec.PolicyWarnings(x.Definition), arguments.PolicyWarnings(x.Definition)...)
+	warnings := s.keyWarnings(p["vhost"], x.Definition)
 	s.Defs.View(func(t *topology.Topology) {
-		warnings = append(warnings, spec.UpstreamWarnings(t, p["vhost"], x.Definition)...)
 		warnings = append(warnings, arguments.ReviewPolicies(t, p["vhost"]).Warnings(s.Operator, x.Name)...)
 	})
 	s.Audit.WarnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), warnings)
