@@ -49,7 +49,7 @@ func setPolicy(path, name, short, setting string) *command {
 	var applyTo string
 	return &command{
 		use:     name + " [--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>",
-		minArgs: 3, maxArgs: 3, section: policies, tools: inCtl, short: short,
+		minArgs: 3, maxArgs: 3, section: policies, tools: inCtl, short: short, long: policyPreviewHelp,
 		flags: func(f *pflag.FlagSet) {
 			f.Int64Var(&priority, "priority", 0, "policy priority; if several policies match, the one with the highest priority applies")
 			f.StringVar(&applyTo, "apply-to", "all", "objects that the policy applies to: queues, classic_queues, quorum_queues, streams, exchanges or all")
@@ -60,12 +60,18 @@ func setPolicy(path, name, short, setting string) *command {
 			if err != nil {
 				return err
 			}
-			_, err = c.node.Put(c.ctx, control.Path(path, c.vhost, args[0]),
-				map[string]any{"pattern": args[1], "definition": definition, "priority": priority, "apply-to": applyTo})
-			if r := refusedWith(err, http.StatusBadRequest); r != nil {
-				return &failure{code: exitUnavailable, text: r.Reason, remedy: policyHint(args[1], definition, path == "operator-policies")}
+			target := control.Path(path, c.vhost, args[0])
+			body := map[string]any{"pattern": args[1], "definition": definition, "priority": priority, "apply-to": applyTo}
+			previewed, err := previewPolicy(c, target+"/preview", body)
+			if !previewed {
+				_, err = c.node.Put(c.ctx, target, body)
+				err = c.succeeded(err)
 			}
-			return c.succeeded(orMissing(err, noVHost(c.vhost)))
+			if r := refusedWith(err, http.StatusBadRequest); r != nil {
+				refused := refusedPolicy{pattern: args[1], applyTo: applyTo, definition: definition, operator: path == "operator-policies"}
+				return refused.failure(r.Reason, IsProgram(c.tool.Program))
+			}
+			return orMissing(err, noVHost(c.vhost))
 		},
 	}
 }
@@ -73,8 +79,12 @@ func setPolicy(path, name, short, setting string) *command {
 func clearPolicy(path, name, short, clearing string) *command {
 	return &command{
 		use: name + " [--vhost <vhost>] <name>", minArgs: 1, maxArgs: 1, section: policies, tools: inCtl, short: short,
+		long: "Another policy can then apply, and remove messages. --dry-run shows that effect, and changes nothing.",
 		run: func(c *call, args []string) error {
 			c.out.banner("%s %q on vhost %q ...", clearing, args[0], c.vhost)
+			if previewed, err := previewPolicy(c, control.Path(path, c.vhost, args[0], "delete-preview"), struct{}{}); previewed {
+				return orMissing(err, &failure{code: exitUnavailable, text: "Parameter does not exist"})
+			}
 			return clearParameter(c, path, c.vhost, args[0])
 		},
 	}

@@ -8,10 +8,73 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/cmd/internal/suggest"
+	"github.com/warrenmq/warren/internal/setting"
 )
+
+// refusedPolicy is a policy that the node has found invalid.
+type refusedPolicy struct {
+	pattern, applyTo string
+	definition       map[string]json.RawMessage
+	operator         bool
+}
+
+// failure explains each mistake once. The node's reason has RabbitMQ's Erlang terms, which only rabbitmqctl keeps, for the sake of scripts.
+func (p *refusedPolicy) failure(reason string, asRabbitMQ bool) *failure {
+	f := &failure{code: exitUnavailable, text: reason}
+	parsed, ok := p.reproduce(reason)
+	switch {
+	case !ok:
+	case asRabbitMQ:
+		f.text = strings.TrimSuffix(reason, spec.PolicyKeyHint(parsed.Definition, p.operator))
+		f.remedy = policyHint(p.pattern, p.definition, p.operator)
+	default:
+		if mistakes := p.mistakes(parsed.Definition); len(mistakes) > 0 {
+			f.text = "Validation failed: " + strings.Join(mistakes, "\n")
+		}
+	}
+	return f
+}
+
+// reproduce runs the node's validation. It fails unless that finds the same fault, because another release may know other keys and values.
+func (p *refusedPolicy) reproduce(reason string) (parsed policy.Policy, ok bool) {
+	body, err := json.Marshal(map[string]any{"pattern": p.pattern, "apply-to": p.applyTo, "definition": p.definition})
+	if err != nil {
+		return parsed, false
+	}
+	fields, _ := spec.ParseObject(body) // without fields, Policy fails
+	parsed, fault := spec.Policy("", fields)
+	if fault != "" {
+		return parsed, false
+	}
+	err = policy.Check(&parsed, p.operator)
+	return parsed, err != nil && strings.HasPrefix(reason, err.Error())
+}
+
+// mistakes describes the unknown keys, the invalid values and an invalid pattern. RabbitMQ's texts for other faults are plain already.
+func (p *refusedPolicy) mistakes(converted map[string]any) (list []string) {
+	for _, key := range slices.Sorted(maps.Keys(converted)) {
+		switch s := setting.OfPolicyKey(key); {
+		case !slices.Contains(policy.Keys(p.operator), key):
+			list = append(list, policyKeyHint(key, p.operator))
+		case !s.Policy.Values.Valid(converted[key]):
+			text := fmt.Sprintf("'%s' must be %s, but it is %s.", key, s.Values.Text, p.definition[key])
+			if s.Values.Type == setting.Keywords {
+				text += " The choices are " + strings.Join(s.Values.Words, ", ") + "."
+			}
+			list = append(list, text)
+		}
+	}
+	if _, err := pattern.Compile(p.pattern); err != nil {
+		list = append(list, fmt.Sprintf("'%s' is invalid (%v): %s", p.pattern, err, patternHint))
+	}
+	return list
+}
+
+const patternHint = `the pattern must be a regular expression, not a wildcard. For example, '.*' matches every name, and '^orders\.' matches a prefix.`
 
 // policyHint returns a remedy for a policy that the node has refused, or "". Unknown keys come first, because the node converts some
 // values that look invalid here.
@@ -33,7 +96,7 @@ func policyHint(expression string, definition map[string]json.RawMessage, operat
 		return strings.Join(unknown, " ")
 	}
 	if _, err := pattern.Compile(expression); err != nil {
-		return `the pattern must be a regular expression, not a wildcard. For example, '.*' matches every name, and '^orders\.' matches a prefix.`
+		return patternHint
 	}
 	return valueHint
 }

@@ -1,0 +1,115 @@
+package ctl
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+const policyPreviewHelp = "With --dry-run, the node checks the policy and changes nothing. It shows the queues and exchanges that the policy " +
+	"would apply to, the policies that it would displace, and the messages that it would remove."
+
+// policyPreview holds the parts of a node's preview that are printed as text.
+type policyPreview struct {
+	Applies                       policyTargets
+	Displaced, Outranked, Skipped []struct {
+		Detail string
+		policyTargets
+	}
+	Unlisted        int
+	Removal         struct{ Summary string }
+	Removals        []struct{ Queue, Setting, Detail string }
+	RemovalsOmitted int `json:"removals_omitted"`
+	Warnings        []string
+}
+
+type policyTargets struct {
+	Queues, Exchanges struct {
+		Count int
+		Names []string
+	}
+}
+
+// previewPolicy serves --dry-run. It returns false without that option, and for a node that has no previews. The caller then goes on with its
+// request, which a dry run only prints.
+func previewPolicy(c *call, path string, body any) (previewed bool, err error) {
+	if !c.dryRun {
+		return false, nil
+	}
+	var raw json.RawMessage
+	dry := c.node.Dry
+	c.node.Dry = nil // the preview is a POST request
+	err = c.node.Post(c.ctx, path, body, &raw)
+	c.node.Dry = dry
+	if isNotFound(err) && lacksPolicyPreviews(c) {
+		c.out.warn("this node is too old to preview a policy, so the change was not checked and its effect is unknown; upgrade the node")
+		return false, nil
+	}
+	if err != nil {
+		return true, err
+	}
+	var p policyPreview
+	if err := json.Unmarshal(raw, &p); err != nil {
+		return true, fmt.Errorf("invalid preview from the node: %w", err)
+	}
+	for _, text := range p.Warnings {
+		c.out.warn(text)
+	}
+	text := p.text(strings.HasSuffix(path, "/preview"))
+	return true, c.printWithNode(text, row{"result": "ok", "dry_run": true, "message": p.Removal.Summary, "preview": raw})
+}
+
+// lacksPolicyPreviews asks for a route of the same release that names no object, because an older node's 404 does not say what is missing.
+func lacksPolicyPreviews(c *call) bool {
+	return isNotFound(c.node.Get(c.ctx, control.Path("warren", "queue-settings"), new(json.RawMessage)))
+}
+
+func (p *policyPreview) text(sets bool) string {
+	var b strings.Builder
+	if p.Applies.Queues.Count+p.Applies.Exchanges.Count > 0 {
+		p.Applies.write(&b, "Would apply to")
+	} else if sets {
+		b.WriteString("Would apply to no existing queue or exchange.\n")
+	}
+	for _, g := range slices.Concat(p.Displaced, p.Outranked, p.Skipped) {
+		g.write(&b, g.Detail)
+	}
+	if p.Unlisted > 0 {
+		fmt.Fprintf(&b, "Other policies are displaced or win for %d more queues and exchanges.\n", p.Unlisted)
+	}
+	b.WriteString(p.Removal.Summary + "\n")
+	for _, r := range p.Removals {
+		fmt.Fprintf(&b, " * %q (%s): %s.\n", r.Queue, r.Setting, r.Detail)
+	}
+	if p.RemovalsOmitted > 0 {
+		fmt.Fprintf(&b, " * and %d more\n", p.RemovalsOmitted)
+	}
+	return b.String() + "Dry run: nothing was changed."
+}
+
+func (t *policyTargets) write(b *strings.Builder, heading string) {
+	b.WriteString(heading + ":\n")
+	writeTargetNames(b, "queue", t.Queues.Count, t.Queues.Names)
+	writeTargetNames(b, "exchange", t.Exchanges.Count, t.Exchanges.Names)
+}
+
+func writeTargetNames(b *strings.Builder, noun string, count int, names []string) {
+	if count == 0 {
+		return
+	}
+	if count > 1 {
+		noun += "s"
+	}
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = fmt.Sprintf("%q", name)
+	}
+	fmt.Fprintf(b, " * %d %s: %s", count, noun, strings.Join(quoted, ", "))
+	if more := count - len(names); more > 0 {
+		fmt.Fprintf(b, " and %d more", more)
+	}
+	b.WriteString("\n")
+}
