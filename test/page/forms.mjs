@@ -26,6 +26,7 @@ async function fill(where, button, values, row) {
   await page.reload();
   await (row ? page.getByRole("row", { name: row }) : page).getByRole("button", { name: button, exact: true }).click();
   await dialog.waitFor();
+  if (where.startsWith("policies") && values.definition) await dialog.getByRole("button", { name: "Edit as JSON" }).click();
   for (const [name, value] of Object.entries(values)) await dialog.locator(`[name=${name}]`)[name === "vhost" ? "selectOption" : "fill"](value);
 }
 

@@ -57,6 +57,15 @@ async function agree(button) {
   await dialog.waitFor({ state: "detached" });
 }
 
+/** Enters a policy's definition, and shows its effect. It confirms any removal of messages, so that the policy can be saved. */
+async function previewPolicy(definition) {
+  await dialog.getByRole("button", { name: "Edit as JSON" }).click();
+  await dialog.getByRole("textbox", { name: "Definition" }).fill(definition);
+  await dialog.getByRole("button", { name: "Preview" }).click();
+  await dialog.locator(".review").waitFor();
+  if (await dialog.getByLabel(/^Type/).count()) await dialog.getByLabel(/^Type/).fill(await wanted());
+}
+
 /** What a dialog wants to be typed. */
 const wanted = async () => /^Type (.*) to confirm$/.exec(await dialog.locator("label").last().textContent())[1];
 
@@ -675,7 +684,7 @@ await test("users_vhosts_and_policies_are_made", async () => {
   await page.getByRole("button", { name: "Add" }).first().click();
   await dialog.getByLabel("Name", { exact: true }).fill("limits");
   await dialog.getByLabel("Pattern").fill("^orders");
-  await dialog.getByLabel("Definition").fill('{"max-length": 10000}');
+  await previewPolicy('{"max-length": 10000}');
   await dialog.getByRole("button", { name: "Save" }).click();
   await goto("queues/%2F/orders.eu?tab=settings");
   for (const setting of [/^max-length 10000 policy$/, /^queue-type quorum argument$/]) await page.getByRole("row", { name: setting }).waitFor();
@@ -753,7 +762,7 @@ await test("settings_without_effect_and_failed_imports_are_shown", async () => {
   await page.getByRole("button", { name: "Add", exact: true }).click();
   await dialog.getByLabel("Name", { exact: true }).fill("fédéré");
   await dialog.getByLabel("Pattern").fill("^federated$");
-  await dialog.getByLabel("Definition").fill('{"shards-per-node": 2}');
+  await previewPolicy('{"shards-per-node": 2}');
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByText(/^Warning: policy "fédéré" .* sharding plugin is not supported/).waitFor();
   await api("DELETE", `policies/%2F/${encodeURIComponent("fédéré")}`);
@@ -806,7 +815,7 @@ await test("policies_are_changed_and_deleted", async () => {
   await goto("policies");
   const row = page.getByRole("row", { name: /^limits/ });
   await row.getByRole("button", { name: "Edit" }).click();
-  await dialog.getByLabel("Definition").fill('{"max-length": 77}');
+  await previewPolicy('{"max-length": 77}');
   await dialog.getByRole("button", { name: "Save" }).click();
   await row.getByText("77").waitFor();
   await row.getByRole("button", { name: "Delete" }).click();
@@ -816,7 +825,7 @@ await test("policies_are_changed_and_deleted", async () => {
   await page.getByRole("button", { name: "Add", exact: true }).click();
   await dialog.getByLabel("Name", { exact: true }).fill("ceiling");
   await dialog.getByLabel("Pattern").fill("^");
-  await dialog.getByLabel("Definition").fill('{"max-length": 10000}');
+  await previewPolicy('{"max-length": 10000}');
   await dialog.getByText(/^warrenctl set_operator_policy /).waitFor();
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByRole("row", { name: /^ceiling/ }).getByRole("button", { name: "Delete" }).click();

@@ -8,7 +8,9 @@ import { Command, Trouble } from "./small.js";
 const asked = signal(null);
 
 /** Opens a dialog of fields; action gets their values, and a function that tells how far it is.
- *  Its promise keeps the dialog open until it ends. An idle question only shows what there is: it cannot be agreed to. */
+ *  Its promise keeps the dialog open until it ends. An idle question only shows what there is: it cannot be agreed to.
+ *  With review, the action runs only after the user has seen its effect. review gets the values, and resolves to { body, confirm }, where
+ *  confirm is a name to type, if any. A field with a component is shown by that component. */
 export const ask = (question) => (asked.value = { fields: [], button: "Save", ...question });
 
 /** Asks for the name of what will be destroyed, and then does it; fields are asked before. */
@@ -46,16 +48,24 @@ export function Dialogs() {
   return question && html`<${Question} key=${question.title} ...${question} />`;
 }
 
-function Question({ title, text, body, fields, button, danger, idle, command, action }) {
-  const box = useRef();
+function Question({ title, text, body, fields, button, danger, idle, command, action, review }) {
+  const [box, effect] = [useRef(), useRef()];
   const [values, set] = useState(() => Object.fromEntries(fields.map((f) => [f.name, f.value ?? (f.type === "checkbox" ? false : f.options ? first(f.options) : "")])));
   const [state, setState] = useState({});
   useEffect(() => box.current.showModal(), []);
   const close = () => box.current?.close(); // which gives the focus back to who asked
+  const [latest, setReviewed] = useState();
+  const [typed, setTyped] = useState("");
+  const reviewed = latest?.values === values ? latest : undefined; // any edit outdates it
   const submit = async (e) => {
-    e.preventDefault();
+    e?.preventDefault();
     setState({ busy: true });
     try {
+      if (review && reviewed?.confirm === undefined) { // a harmless effect is checked again, because it may have become harmful
+        const now = await review(values);
+        if (!box.current?.open) return;
+        if (!reviewed || now.confirm !== undefined) return setReviewed({ ...now, values }), setTyped(""), setState({});
+      }
       await action(values, (said) => {
         if (!box.current?.open) throw new Error("Stopped."); // by who has closed it
         setState({ busy: true, said });
@@ -65,20 +75,30 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
       setState({ error });
     }
   };
-  const missing = fields.some((f) => f.match !== undefined && values[f.name] !== f.match);
+  useEffect(() => void (review && !fields.length && submit()), []);
+  useEffect(() => {
+    if (!effect.current) return;
+    box.current.querySelector("#field-confirm, [type=submit]").focus({ preventScroll: true });
+    effect.current.scrollIntoView();
+  }, [latest]);
+  const confirming = reviewed?.confirm !== undefined;
+  const missing = (confirming && typed !== reviewed.confirm) || fields.some((f) => f.match !== undefined && values[f.name] !== f.match);
   const equivalent = typeof command === "function" ? command(values) : command;
   return html`<dialog ref=${box} onClose=${() => (asked.value = null)} aria-labelledby="question">
     <form onSubmit=${submit}>
       <h2 id="question">${title}</h2>
       ${text && html`<p>${text}</p>`}
       ${body}
-      ${fields.filter((f) => f.when?.(values) ?? true).map((f) => html`<${Field} key=${f.name} ...${f} value=${values[f.name]} set=${(v) => set((was) => ({ ...was, [f.name]: v }))} />`)}
+      ${fields.filter((f) => f.when?.(values) ?? true).map((f) => html`<${f.component ?? Field} key=${f.name} ...${f} values=${values} value=${values[f.name]} set=${(v) => set((was) => ({ ...was, [f.name]: v }))} />`)}
+      ${reviewed && html`<div class="review" role="status" ref=${effect}>${reviewed.body}</div>`}
+      ${review && !reviewed && state.busy && html`<p role="status">Checking the effect…</p>`}
+      ${confirming && html`<${Field} name="confirm" label=${`Type ${reviewed.confirm} to confirm`} required value=${typed} set=${setTyped} />`}
       <${Trouble} error=${state.error} />
       ${state.said && html`<p role="status">${state.said}</p>`}
       ${equivalent && html`<div class="equivalent">Equivalent command<${Command}>${equivalent}<//></div>`}
       <footer>
         <button type="button" onClick=${close}>Cancel</button>
-        <button type="submit" class=${danger ? "danger" : "main"} disabled=${state.busy || missing || idle}>${button}</button>
+        <button type="submit" class=${danger || confirming ? "danger" : "main"} disabled=${state.busy || missing || idle}>${review && !reviewed ? "Preview" : button}</button>
       </footer>
     </form>
   </dialog>`;
