@@ -277,7 +277,7 @@ func TestFailuresUseRabbitMQExitCodes(t *testing.T) {
 		{"set_policy p ^q nonsense", nil, exitUnavailable, "JSON decoding error"},
 		{"set_policy p ^q {}", map[string]string{"PUT /api/policies/%2F/p": `400 {"error":"bad_request","reason":"Validation failed\n\nno policy provided\n"}`},
 			exitUnavailable, "Validation failed\n\nno policy provided\n"},
-		{"clear_policy p", map[string]string{"DELETE /api/policies/%2F/p": missing}, exitUnavailable, "Parameter does not exist"},
+		{"clear_policy p", map[string]string{"DELETE /api/policies/%2F/p": missing}, exitUnavailable, "Policy 'p' does not exist in vhost '/'"},
 		{"set_vm_memory_high_watermark 1.5", nil, exitData, "The threshold should be a fraction between 0.0 and 1.0"},
 		{"set_vm_memory_high_watermark absolute", nil, exitUsage, "not enough arguments"},
 		{"set_vm_memory_high_watermark absolute 1TB", nil, exitData, "The threshold should be an integer"},

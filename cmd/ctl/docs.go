@@ -47,7 +47,7 @@ A command refuses input that could make it act on something that you did not mea
 With ´--dry-run´, a command prints the requests that would change something to standard error, and does not send them. This works with nodes of every version.
 Commands that delete, purge, move or reschedule messages, delete a queue or virtual host, or close many connections also count what they
 would affect, as in ´Would delete 3 messages´. In JSON output, the count is the field ´selected´, which is null if it is unknown.
-These dry runs fail if the command would, and so do those of ´restore´, ´migrate´, ´remove_node´, ´move_queue´, ´rebalance´, ´switchover´, ´promote´ and ´failback´.
+These dry runs fail if the command would, and so do those that set or clear a policy, and those of ´restore´, ´migrate´, ´remove_node´, ´move_queue´, ´rebalance´, ´switchover´, ´promote´ and ´failback´.
 They do not predict that a full queue refuses messages, or that a user may not delete an object. A dry run that only prints its request makes no checks.
 
 ## Exit codes

@@ -196,8 +196,11 @@ func setParameter(c *call, value string, body map[string]any, path ...string) er
 
 func clearParameter(c *call, path ...string) error {
 	err := c.node.Delete(c.ctx, control.Path(path...), "")
-	if isMissing(err) {
+	switch {
+	case isMissing(err) && IsProgram(c.tool.Program): // exactly RabbitMQ's output, whose banner has the name
 		return &failure{code: exitUnavailable, text: "Parameter does not exist"}
+	case isMissing(err):
+		return &failure{code: exitUnavailable, text: describeMissing(err)}
 	}
 	return c.succeeded(err)
 }

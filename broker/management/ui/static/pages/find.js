@@ -2,6 +2,7 @@
 import { html, useEffect, useState } from "../lib/html.js";
 import { get, path, query } from "../lib/api.js";
 import { adjust, link, route } from "../lib/route.js";
+import { Place as PagePlace } from "../parts/place.js";
 import { Badge, Section, Trouble } from "../parts/small.js";
 import { Table } from "../parts/table.js";
 
@@ -80,7 +81,7 @@ export function FindMessage() {
     setAttempt(attempt + 1);
   };
   return html`
-    <h1>Find a message</h1>
+    <h1>Find a message <${PagePlace} /></h1>
     <p>Nothing is consumed. Acknowledged messages leave no record.</p>
     <form class="tools" key=${target} onSubmit=${submit}>
       <select name="by" aria-label="Search by">${conditions.map(([name, label]) => html`<option value=${name} selected=${name === by}>${label}</option>`)}</select>

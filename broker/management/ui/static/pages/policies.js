@@ -7,6 +7,7 @@ import { ask } from "../parts/dialog.js";
 import { bodyWith, membersOf, objectOf } from "../parts/members.js";
 import { reviewDeletion, reviewPolicy } from "../parts/policyeffect.js";
 import { SettingsField } from "../parts/settings.js";
+import { Place } from "../parts/place.js";
 import { Arguments, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 import { useVHosts } from "./queues.js";
@@ -72,7 +73,7 @@ export function Policies() {
   const kind = tab && may.administer.value ? tab : "policies";
   const { title, what } = kinds[kind];
   return html`
-    <h1>Policies</h1>
+    <h1>Policies <${Place} /></h1>
     ${may.administer.value && html`<div class="tools"><nav class="tabs" aria-label="Policy types">${Object.entries(kinds).map(([key, { title }]) => html`<a href=${link(["policies"], { tab: key === "policies" ? "" : key })} aria-current=${key === kind ? "page" : undefined}>${title}</a>`)}</nav></div>`}
     <p>${what}</p>
     <${Trouble} error=${unknown} />

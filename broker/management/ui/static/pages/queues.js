@@ -8,6 +8,8 @@ import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroyAll } from "../parts/dialog.js";
 import { Place, whereabouts } from "../parts/place.js";
 import { QueueState, UncheckedNote } from "../parts/queuestate.js";
+import { bodyWith, membersOf } from "../parts/members.js";
+import { SettingsField } from "../parts/settings.js";
 import { Age, Badge, Node, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 
@@ -28,12 +30,6 @@ export const purgeQueues = (rows, done) =>
     command: (q) => ctl("purge_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name, "contents")),
   }, done);
 
-function parseArguments(text) {
-  const args = text.trim() ? JSON.parse(text) : {};
-  if (typeof args !== "object" || Array.isArray(args)) throw new Error("Arguments must be a JSON object.");
-  return args;
-}
-
 /** How long a new queue or exchange lives, and the command's options for it. */
 export const life = [
   { name: "durable", label: "Durable (survives a restart)", type: "checkbox", value: true },
@@ -49,12 +45,13 @@ export const addQueue = (vhosts, done) =>
       { name: "name", label: "Name", required: true, autofocus: true },
       { name: "type", label: "Type", options: [["quorum", "Quorum (replicated)"], ["classic", "Classic (replicated if durable)"], ["stream", "Stream (replayable log)"]] },
       ...life,
-      { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"x-max-length": 1000, "x-dead-letter-exchange": "dead"}. To drop duplicates, add "x-message-deduplication": true. For message groups, add "x-group-key": "header:NAME".' },
+      { name: "arguments", label: "Arguments", component: SettingsField, scope: (v) => ({ place: "argument", kinds: [v.type], without: "queue-type" }) },
     ],
     button: "Add",
     command: (v) => ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...given("--arguments", v.arguments), v.name || "NAME"),
     action: async ({ durable, auto_delete, ...v }) => {
-      await create(path("queues", v.vhost, v.name), { durable, auto_delete, arguments: { ...parseArguments(v.arguments), "x-queue-type": v.type } });
+      const args = [...membersOf(v.arguments).filter(([key]) => key !== "x-queue-type"), ["x-queue-type", JSON.stringify(v.type)]];
+      await create(path("queues", v.vhost, v.name), bodyWith({ durable, auto_delete }, "arguments", args));
       v.type === "stream" ? go(["streams", v.vhost, v.name]) : done?.();
     },
   });

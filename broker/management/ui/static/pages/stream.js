@@ -14,7 +14,9 @@ import { LagChart, deleteOffset, missedBadge, resetOffset, useLagHistory } from 
 import { Ledger } from "../parts/ledger.js";
 import { PauseButton } from "../parts/pause.js";
 import { publish } from "../parts/publish.js";
+import { FindingsBadge } from "../parts/queuestate.js";
 import { Scheduled } from "../parts/scheduled.js";
+import { Place } from "../parts/place.js";
 import { Age, Empty, Facts, Figure, Node, Redirect, Section, Trouble } from "../parts/small.js";
 import { LiveTail, StreamMessages } from "../parts/streammessages.js";
 import { Paged, usePage } from "../parts/table.js";
@@ -51,7 +53,7 @@ export function Stream({ vhost, name }) {
   const lags = useLagHistory((signal) => readLags(stream, signal));
   const actions = useFetched(stream + "/actions");
   const { data: q, at, error, reload } = useWatched(path("queues", vhost, name) + query({ columns }));
-  if (!q) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
+  if (!q) return html`<h1>${name} <${Place} /></h1><${Trouble} error=${error} />`;
   if (q.type !== "stream") return html`<${Redirect} to=${link(["queues", vhost, name])} />`;
   past.add(at, q);
   /** @type {Allowed} */
@@ -63,7 +65,7 @@ export function Stream({ vhost, name }) {
   ];
   const [tab, , View, visible] = tabs.find(([key]) => key === route.value.query.tab) ?? tabs[0];
   return html`
-    <h1>${name} ${queueState(q)}</h1>
+    <h1>${name} ${queueState(q)} <${FindingsBadge} q=${q} /> <${Place} /></h1>
     <${Trouble} error=${error || actions.error} />
     <div class="tools">
       <nav class="tabs" aria-label="Views">${tabs.filter((t) => t[3]).map(([key, text]) => html`<a href=${link(["streams", vhost, name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>
