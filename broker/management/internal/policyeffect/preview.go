@@ -105,7 +105,7 @@ func (s *scan) examineQueues(defs api.Catalog, batch []*topology.Queue) (endange
 			*winner = next
 			change := transition{queue: q, before: t.Settings(q), after: policy.Settings(queue.Settings{}, q.Arguments, user, operator)}
 			if len(change.threats()) > 0 {
-				change.fate = fateOf(t, q.VHost, &change.after)
+				change.fate = fateOf(t, q, &change.after)
 				endangered = append(endangered, change)
 			}
 		}

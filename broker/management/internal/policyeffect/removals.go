@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/setting"
@@ -35,49 +34,6 @@ type transition struct {
 	queue         *topology.Queue
 	before, after queue.Settings
 	fate          fate
-}
-
-// fate is what happens to the messages that a length limit or a TTL removes.
-type fate struct {
-	deadLettered bool
-	text         string
-}
-
-var discarded = fate{text: "discarded"}
-
-func fateOf(t *topology.Topology, vhost string, s *queue.Settings) fate {
-	if !s.DeadLetters {
-		return discarded
-	}
-	target, fault := fmt.Sprintf("the exchange %q", s.DeadLetterExchange), ""
-	switch x := t.Exchange(vhost, s.DeadLetterExchange); {
-	case s.DeadLetterExchange == "" && s.HasDeadLetterKey:
-		if target = fmt.Sprintf("the queue %q", s.DeadLetterKey); t.Queue(vhost, s.DeadLetterKey) == nil {
-			fault = "does not exist"
-		}
-	case s.DeadLetterExchange == "":
-		target = "the default exchange"
-	case x == nil:
-		fault = "does not exist"
-	case !canRoute(t, x):
-		fault = "has no bindings"
-	}
-	switch {
-	case fault == "":
-		return fate{true, "dead-lettered to " + target}
-	case s.DeadLettersWait:
-		return fate{true, "kept as pending dead letters, because " + target + " " + fault}
-	}
-	return fate{false, "discarded, because " + target + " for dead letters " + fault}
-}
-
-func canRoute(t *topology.Topology, x *topology.Exchange) bool {
-	for range t.EachBindingFrom(x.VHost, x.Name) {
-		return true
-	}
-	user, operator := t.ExchangePolicies(x)
-	_, hasAlternate := policy.Alternate(x.Arguments, user, operator)
-	return hasAlternate
 }
 
 func tighter(before, after queue.Limit) bool { return after.Set && (!before.Set || after.N < before.N) }
