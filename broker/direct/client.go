@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -186,8 +187,12 @@ func (c *Client) Requeue(to string, m *queue.Message) (routed bool, err error) {
 	}
 	return c.publish(&p, func() {
 		stored := &p.Message
+		extensions := m.Extensions
+		if owner := stored.Extensions.Owner(); owner != 0 { // the copy counts against the storage quota of the user who stores it
+			extensions = slices.Clip(extensions).AppendOwner(owner)
+		}
 		stored.Exchange, stored.RoutingKey, stored.Properties = m.Exchange, m.RoutingKey, m.Properties
-		stored.Extensions, stored.Died, stored.DuplicateCheck = m.Extensions, m.Died, queue.NeverDuplicate()
+		stored.Extensions, stored.Died, stored.DuplicateCheck = extensions, m.Died, queue.NeverDuplicate()
 	})
 }
 
