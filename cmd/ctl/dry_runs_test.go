@@ -26,6 +26,7 @@ func TestDryRunsPromiseOnlyWhatTheCommandWouldDo(t *testing.T) {
 		{"delete_super_stream s", closed, true, "is a standby"},
 		{"cancel_scheduled q --number 1", closed, true, "is a standby"},
 		{"delete_queue q --if-empty", map[string]string{overview: "{}", queue: `{"messages":0,"messages_ready":0,"messages_dlx":1}`}, true, "not empty"},
+		{"delete_queue q --if-empty", map[string]string{overview: "{}", queue: `{"messages":0,"messages_ready":0,"messages_scheduled":1}`}, true, "not empty"},
 		{"delete_queue q --if-unused", map[string]string{overview: "{}", queue: "{}"}, true, "cannot be checked"},
 		{"requeue_messages q", older, true, "Would requeue 1 message, but fail to requeue 1"},
 		{"delete_messages q", older, false, "Would delete 2 messages"},

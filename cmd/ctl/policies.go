@@ -83,7 +83,10 @@ func clearPolicy(path, name, short, clearing string) *command {
 		run: func(c *call, args []string) error {
 			c.out.banner("%s %q on vhost %q ...", clearing, args[0], c.vhost)
 			if previewed, err := previewPolicy(c, control.Path(path, c.vhost, args[0], "delete-preview"), struct{}{}); previewed {
-				return orMissing(err, &failure{code: exitUnavailable, text: "Parameter does not exist"})
+				if isMissing(err) {
+					return missingParameter(c, err)
+				}
+				return err
 			}
 			return clearParameter(c, path, c.vhost, args[0])
 		},
@@ -196,11 +199,15 @@ func setParameter(c *call, value string, body map[string]any, path ...string) er
 
 func clearParameter(c *call, path ...string) error {
 	err := c.node.Delete(c.ctx, control.Path(path...), "")
-	switch {
-	case isMissing(err) && IsProgram(c.tool.Program): // exactly RabbitMQ's output, whose banner has the name
-		return &failure{code: exitUnavailable, text: "Parameter does not exist"}
-	case isMissing(err):
-		return &failure{code: exitUnavailable, text: describeMissing(err)}
+	if isMissing(err) {
+		return missingParameter(c, err)
 	}
 	return c.succeeded(err)
+}
+
+func missingParameter(c *call, err error) *failure {
+	if IsProgram(c.tool.Program) { // exactly RabbitMQ's output, whose banner has the name
+		return &failure{code: exitUnavailable, text: "Parameter does not exist"}
+	}
+	return &failure{code: exitUnavailable, text: describeMissing(err)}
 }

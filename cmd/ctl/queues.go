@@ -165,7 +165,7 @@ func previewQueueDeletion(c *call, name string, ifEmpty, ifUnused bool) error {
 		return &failure{code: exitUsage, text: "The queue is in use"}
 	case (ifEmpty || ifUnused) && q.Ready == nil:
 		return &failure{code: exitUsage, text: "The queue's leader did not respond, so the condition cannot be checked. Try again later"}
-	case ifEmpty && (*q.Ready > 0 || q.DeadLetters > 0):
+	case ifEmpty && (*q.Ready > 0 || q.Scheduled > 0 || q.DeadLetters > 0):
 		return &failure{code: exitUsage, text: "The queue is not empty"}
 	}
 	return c.wouldDo("delete the queue and "+reportedMessages(q.Messages)+alsoDeleted(q.Scheduled, q.DeadLetters),
