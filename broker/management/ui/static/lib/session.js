@@ -5,7 +5,7 @@ import { signal, computed } from "./html.js";
 const key = "warren.session";
 const stored = JSON.parse(sessionStorage.getItem(key) || "null");
 
-/** {authorization, name, tags, until} or null; until is when it ends, in ms since 1970, null: with the tab. */
+/** {authorization, name, tags, began, until} or null; until is when it ends, in ms since 1970, null: with the tab. */
 export const session = signal(stored);
 end(stored?.until);
 
@@ -32,7 +32,7 @@ async function enter(authorization, seconds) {
   const tags = Array.isArray(body.tags) ? body.tags : String(body.tags || "").split(",");
   const ends = [seconds, body.login_session_timeout * 60].filter((s) => s > 0);
   const until = ends.length ? Date.now() + Math.min(...ends) * 1000 : null;
-  resume({ authorization, name: body.name, tags, until });
+  resume({ authorization, name: body.name, tags, began: Date.now(), until });
 }
 
 /** Makes a session this tab's own, with the end that it already has. */

@@ -5,9 +5,11 @@ import { countGroups, keyOf, newJob, pageOf, runJob } from "../lib/deaths.js";
 import { cluster } from "../lib/figures.js";
 import { bytes, count, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
+import { session } from "../lib/session.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { Editor } from "./deadletteredit.js";
 import { ask, destroy } from "./dialog.js";
+import { whereabouts } from "./place.js";
 import { Badge, Command, Empty, Meter, Section, Trouble } from "./small.js";
 
 /** @typedef {import("../lib/deaths.js").Group} Group */
@@ -19,13 +21,20 @@ const maxGroups = 100;
  * @type {{value: Record<string, {job: Job, stop: AbortController} | undefined>}} */
 const jobs = signal({});
 
+// A job must neither continue with the next user's credentials nor be shown to that user.
+session.subscribe(() => {
+  for (const entry of Object.values(jobs.value)) entry?.stop.abort();
+  jobs.value = {};
+});
+
 /** @param {number} n */
 const messages = (n) => `${count(n)} ${n === 1 ? "message" : "messages"}`;
 
 /** @param {string} source @param {Job} job */
 function start(source, job) {
   const stop = new AbortController();
-  runJob(source, job, stop.signal, (now) => (jobs.value = { ...jobs.value, [source]: { job: now, stop } }));
+  const owner = session.value;
+  runJob(source, job, stop.signal, (now) => session.value === owner && (jobs.value = { ...jobs.value, [source]: { job: now, stop } }));
 }
 
 /** @param {string} vhost @param {string} name @param {Group} group */
@@ -83,7 +92,7 @@ function Workbench({ vhost, name }) {
   const remove = (group) =>
     destroy({
       title: `Delete ${messages(group.messages)}`, name: group.reason, command: commandsFor(vhost, name, group).remove,
-      what: `This permanently deletes the messages from ${group.queue} with the reason "${group.reason}". ${later}`,
+      what: `${whereabouts(`The queue "${name}" is`, [{ vhost }])} This permanently deletes its dead letters that came from ${group.queue} with the reason "${group.reason}". ${later}`,
       action: () => start(source, newJob("delete", group)),
     });
   const busy = counting || running;
@@ -100,8 +109,9 @@ function Workbench({ vhost, name }) {
     </td>
   </tr>`;
 
+  // A stopped deletion is confirmed again with a new count, because the queue may have been re-created with the same message numbers.
   return html`<div class="workbench">
-    ${job && html`<${Progress} job=${job} stop=${() => stopJob?.abort()} resume=${writable && (() => start(source, job))}
+    ${job && html`<${Progress} job=${job} stop=${() => stopJob?.abort()} resume=${writable && job.action === "requeue" && (() => start(source, job))}
       dismiss=${() => (jobs.value = { ...jobs.value, [source]: undefined })} />`}
     ${edited && html`<p class=${edited.removed ? "outcome" : "trouble warn"} role="status">
       ${`The edited copy of message ${edited.number} is in ${edited.queue}, ${edited.removed ? "and the original was removed" : "but " + edited.reason}.`}</p>`}

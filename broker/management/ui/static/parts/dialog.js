@@ -2,10 +2,12 @@
 // everything shows the command that does the same. A form that adds an object
 // uses create() of lib/api.js. Examples belong in hints, never in initial values.
 import { html, signal, useEffect, useRef, useState } from "../lib/html.js";
+import { session } from "../lib/session.js";
 import { lines } from "../lib/shell.js";
 import { Command, Trouble } from "./small.js";
 
 const asked = signal(null);
+session.subscribe(() => (asked.value = null)); // a dialog belongs to the user who opened it
 
 /** Opens a dialog of fields; action gets their values, and a function that tells how far it is.
  *  Its promise keeps the dialog open until it ends. An idle question only shows what there is: it cannot be agreed to.
@@ -57,6 +59,8 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
   const [latest, setReviewed] = useState();
   const [typed, setTyped] = useState("");
   const reviewed = latest?.values === values ? latest : undefined; // any edit outdates it
+  const current = useRef();
+  current.current = values;
   const submit = async (e) => {
     e?.preventDefault();
     setState({ busy: true });
@@ -64,6 +68,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
       if (review && reviewed?.confirm === undefined) { // a harmless effect is checked again, because it may have become harmful
         const now = await review(values);
         if (!box.current?.open) return;
+        if (current.current !== values) return setState({}); // edited during the review
         if (!reviewed || now.confirm !== undefined) return setReviewed({ ...now, values }), setTyped(""), setState({});
       }
       await action(values, (said) => {

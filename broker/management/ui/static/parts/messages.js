@@ -21,7 +21,7 @@ export function Messages({ q, vhost, name, reload }) {
   const [passed, turn] = useState([]); // where the pages began that one has come through
   const asked = route.value.query;
   const after = Math.max(asked.from - 1, 0) || 0; // the address may say anything
-  const [chosen, choose] = useState(new Set());
+  const [selection, select] = useState({});
   const where = path("warren", delayed ? "exchanges" : "queues", vhost, name, "messages");
   const words = Object.fromEntries(Object.keys(filters).filter((word) => word in asked).map((word) => [word, asked[word]]));
   const filtered = Object.keys(words).length > 0;
@@ -30,7 +30,11 @@ export function Messages({ q, vhost, name, reload }) {
   const state = states[asked.state] && asked.state;
   const letters = state === "dead_lettered";
   const held = state === "unacknowledged"; // which nobody can deal with but their consumers
-  const { data, error, reload: again } = useWatched(where + query({ after, limit: 20, state, ...words }));
+  const { data, error, stale, reload: again } = useWatched(where + query({ after, limit: 20, state, ...words }));
+  // A number can mean another message in another state, so a selection holds only in the list where it was made.
+  const list = where + query({ state, ...words });
+  const chosen = selection.list === list ? selection.chosen : new Set();
+  const choose = (change) => stale || select((was) => ({ list, chosen: change(was.list === list ? was.chosen : new Set()) }));
   const numbers = [...chosen];
   const all = !numbers.length;
   const what = all ? `all ${filtered ? "matching messages" : "messages"}` : numbers.length === 1 ? `message ${numbers[0]}` : `${numbers.length} messages`;
@@ -57,7 +61,7 @@ export function Messages({ q, vhost, name, reload }) {
       ({ next, reason = "" } = answer);
       say(`${count(dealt)} processed so far`);
     }
-    choose(new Set());
+    select({});
     again();
     reload();
     if (stayed) throw new Error(`${count(dealt)} processed, ${count(stayed)} left in place: ${reason || "unacked messages can only be settled by their consumers"}.`);
@@ -80,8 +84,8 @@ export function Messages({ q, vhost, name, reload }) {
   const remove = () =>
     destroy({ title: `Delete ${what}`, name: all ? `${what} in ${name}` : what, what: many + "Deleted messages are not dead-lettered.", command: ctl("delete_messages", ...meant), action: (_, say) => operate("delete", say) });
   const look = (from, through = []) => (adjust({ from }), turn(through));
-  const begin = (changes) => (adjust({ from: "", ...changes }), turn([]), choose(new Set()));
-  const none = (!data?.messages.length && all) || held || (all && (emptyFilter || Boolean(error)));
+  const begin = (changes) => (adjust({ from: "", ...changes }), turn([]), select({}));
+  const none = stale || (!data?.messages.length && all) || held || (all && (emptyFilter || Boolean(error)));
   const some = all ? " all" : "";
   const filter = html`
     ${!delayed && html`<label class="inline">State <select onChange=${(e) => begin({ state: e.target.value })}>${Object.entries(states).map(([key, text]) => html`<option value=${key} selected=${key === (state || "")}>${text}</option>`)}</select></label>`}
@@ -94,7 +98,7 @@ export function Messages({ q, vhost, name, reload }) {
       <button type="button" disabled=${none} onClick=${move}>Move${some}</button>
       <button type="button" class="danger" disabled=${none} onClick=${remove}>Delete${some}</button>
       <span class="line" role="status">${!all && `${count(numbers.length)} selected`}</span>
-      ${!all && html`<button type="button" class="quiet" onClick=${() => choose(new Set())}>Clear</button>`}
+      ${!all && html`<button type="button" class="quiet" onClick=${() => select({})}>Clear</button>`}
       <span class="grow" />
       <label class="inline">Start at message <${Input} type="number" min="1" placeholder="1" value=${asked.from} set=${look} /></label>
       <button type="button" disabled=${!after} onClick=${() => look(passed.at(-1), passed.slice(0, -1))}>${after && !passed.length ? "First" : "Previous"}</button>
