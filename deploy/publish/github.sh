@@ -58,10 +58,11 @@ release_stage() {
 	done <"$work/built"
 }
 
+# With "legacy", GitHub chooses the latest release by version, so a patch of an older version does not become it.
 release_publish() {
 	local change
-	change=$(jq -n --rawfile references "$references" \
-		'{draft: false, body: "CHANGELOG.md in each archive lists the changes. The images and the Helm chart are:\n\n```\n\($references)```\n"}')
+	change=$(jq -n --rawfile references "$references" --arg tag "$TAG" \
+		'{draft: false, prerelease: ($tag | contains("-")), make_latest: "legacy", body: "CHANGELOG.md in each archive lists the changes. The images and the Helm chart are:\n\n```\n\($references)```\n"}')
 	github_json PATCH "$releases/$(jq .id <<<"$release")" "$change" >/dev/null
 	echo "published the release $TAG"
 }
