@@ -45,8 +45,9 @@ func TestMaxLengthCountsOnlyReadyMessages(t *testing.T) {
 		request(t, at, settle(1, 1, leader.Requeue, 1, 2))
 		want(t, "requeued messages are dropped first", r.router.take(), "q1:1 maxlen", "q1:2 maxlen")
 		request(t, at, settle(1, 2, leader.Ack, 3, 3))
-		request(t, at, leader.Credit{Sub: 1, Messages: 5}) // in the same request, its deliveries would race with the commit of the ack
-		want(t, "the rest", o.take(), "settled 1", "settled 2", "1:5", "1:6")
+		want(t, "both are committed", o.take(), "settled 1", "settled 2")
+		request(t, at, leader.Credit{Sub: 1, Messages: 5}) // sent earlier, its deliveries would race with the commit of the ack
+		want(t, "the rest", o.take(), "1:5", "1:6")
 	})
 }
 
