@@ -949,6 +949,13 @@ await test("a_queue_gets_another_replica_and_loses_it", async () => {
   await row.waitFor({ state: "detached" });
 });
 
+await test("relocating_a_queue_shows_its_command", async () => {
+  await goto("queues/%2F/orders.eu");
+  await page.getByRole("button", { name: "Relocate" }).click();
+  await dialog.locator(".equivalent code", { hasText: "warrenctl move_queue orders.eu n" }).waitFor();
+  await agree("Cancel");
+});
+
 await test("replicas_are_shown_as_the_api_tells_them", async () => {
   await goto("queues/%2F/orders.eu?tab=replicas");
   await settles(async () => { // other queues of the group may be at work
