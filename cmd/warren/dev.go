@@ -188,7 +188,7 @@ func (d *dev) follow(ctx context.Context) error {
 			fmt.Fprintf(d.out, "%v; restarting it\n", d.failure(n))
 			since := time.Now()
 			if !wait.Sleep(ctx, restartPause) {
-				return nil
+				continue // to report the stop
 			}
 			if err := d.start(n.index); err != nil {
 				return err
