@@ -45,10 +45,12 @@ var requests = map[string][]request{
 	"DELETE /api/bindings/{vhost}/e/{source}/q/{destination}/{props}": {{before: `POST /api/bindings/v/e/x/q/q {"routing_key":"k"}`}},
 	"DELETE /api/bindings/{vhost}/e/{source}/e/{destination}/{props}": {{before: `POST /api/bindings/v/e/x/e/y {"routing_key":"k"}`}},
 
-	"PUT /api/policies/{vhost}/{name}":             {{body: aPolicy}},
-	"DELETE /api/policies/{vhost}/{name}":          {{before: "PUT /api/policies/v/p " + aPolicy}},
-	"PUT /api/operator-policies/{vhost}/{name}":    {{body: aPolicy}},
-	"DELETE /api/operator-policies/{vhost}/{name}": {{before: "PUT /api/operator-policies/v/p " + aPolicy}},
+	"PUT /api/policies/{vhost}/{name}":                   {{body: aPolicy}},
+	"DELETE /api/policies/{vhost}/{name}":                {{before: "PUT /api/policies/v/p " + aPolicy}},
+	"PUT /api/operator-policies/{vhost}/{name}":          {{body: aPolicy}},
+	"DELETE /api/operator-policies/{vhost}/{name}":       {{before: "PUT /api/operator-policies/v/p " + aPolicy}},
+	"POST /api/policies/{vhost}/{name}/preview":          {{body: aPolicy}},
+	"POST /api/operator-policies/{vhost}/{name}/preview": {{body: aPolicy}},
 	"PUT /api/parameters/{component}/{vhost}/{name}": {
 		{body: `{"value":{"max-queues":100}}`},
 		{what: "an operator policy", path: "/api/parameters/operator_policy/v/p", body: `{"value":` + aPolicy + `}`},
