@@ -85,7 +85,7 @@ func (o *Outage) pair(ctx context.Context) error {
 	if err := o.Machines.Recover(); err != nil {
 		return err
 	}
-	if err := errors.Join(o.Primary.AddLinkUser(ctx), (&topology{vhost: outageVHost}).create(ctx, o.Primary)); err != nil {
+	if err := errors.Join(o.Primary.AddLinkUser(ctx), o.Primary.addVHost(ctx, outageVHost)); err != nil {
 		return err
 	}
 	if err := o.withClient(ctx, func(c *client) { c.declareCommon(ctx); c.work() }); err != nil {
