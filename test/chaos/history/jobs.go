@@ -102,10 +102,10 @@ func (q *jobQueue) readDeliveries(events []Event) {
 // checkJobs checks unique jobs, x-max-unacked and x-fair-key. Only the check for starved keys needs a healthy cluster.
 func checkJobs(events []Event) (found []Violation) {
 	for _, q := range jobQueues(events) {
-		stranger := slices.IndexFunc(q.deliveries, func(e Event) bool { return q.bySeq[e.Seq] == nil })
+		unpublished := slices.IndexFunc(q.deliveries, func(e Event) bool { return q.bySeq[e.Seq] == nil })
 		switch {
-		case stranger >= 0:
-			e := q.deliveries[stranger]
+		case unpublished >= 0:
+			e := q.deliveries[unpublished]
 			found = append(found, violation(Unexpected, e, "%s delivered job %d, which was not published to it", q.Queue, e.Seq))
 		case q.audit == nil || len(q.deliveries) == 0:
 			found = append(found, violation(Incomplete, q.Event, "%s has no delivery or was not audited", q.Queue))
