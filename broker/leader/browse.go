@@ -54,21 +54,27 @@ type BrowsePage struct {
 // last page.
 func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s BrowsePage, err error) {
 	defer e.releaseBrowsed()
-	end := time.Now().Add(browseTime)
-	for scanned, bytes := 0, 0; ; {
+	var end time.Time
+	scanned, bytes := 0, 0
+	// A call always examines one message, because a cursor that is still 0 would mean that the listing is complete.
+	late := func() bool { return scanned > 0 && time.Now().After(end) }
+	for {
 		page, err := e.browsePage(ctx, id, &b)
 		if err != nil || len(page) == 0 {
 			return s, err
 		}
+		if scanned == 0 { // the first page may have waited for a takeover
+			end = time.Now().Add(browseTime)
+		}
 		for i := range page {
-			if scanned == browseScanLimit || bytes >= browseBytes || len(s.Messages) >= b.Limit || time.Now().After(end) {
+			if scanned == browseScanLimit || bytes >= browseBytes || len(s.Messages) >= b.Limit || late() {
 				s.Next = b.After
 				return s, nil
 			}
 			m := &page[i]
 			matches, err := e.readBrowsed(id, m, &b)
 			for err != nil && awaitFetch(ctx, err) {
-				if scanned > 0 && time.Now().After(end) {
+				if late() {
 					s.Next = b.After
 					return s, nil
 				}

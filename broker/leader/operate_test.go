@@ -1,6 +1,7 @@
 package leader_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -62,6 +63,23 @@ func TestBrowsingChangesNothing(t *testing.T) {
 		}
 		request(t, at, leader.Credit{Sub: 1, Messages: 3})
 		want(t, "the others, unseen", o.take(), "1:three", "1:four", "1:five")
+	})
+}
+
+// An empty first page with the cursor 0 would say that the queue is empty.
+func TestBrowsingListsMessagesAfterItHasWaitedForATakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.publish("one", "two")
+		r.end()
+		r.start(leader.Config{
+			Grace:    5 * time.Second,
+			Edges:    func() []leader.EdgeID { return []leader.EdgeID{{Node: "silent", Epoch: 1}} },
+			Announce: func(context.Context, leader.EdgeID) (bool, error) { return true, nil },
+		})
+		if got, next := browsePage(t, r, leader.Browse{Limit: 10, Bytes: 3}); got != "1:one 2:two" || next != 0 {
+			t.Errorf("got %q and the cursor %d, want both messages", got, next)
+		}
 	})
 }
 

@@ -74,10 +74,6 @@ func TestAUniqueJobFromAGetCanBePublishedAgainThroughAFailover(t *testing.T) {
 			}
 			s.txSend(&wire.BasicAck{DeliveryTag: tag + 1})
 			s.publishIDs("", "jobs", nil, "a", "a")
-			if tag == 2 {
-				s.AwaitConfirms(20 * time.Second)
-				time.Sleep(5 * time.Second) // a listing at the end of a failover can lack a confirmed message
-			}
 			s.expectStored(at, "jobs", "a")
 		}
 		if got, want := s.windowStats(at, "jobs"), (windowStats{Duplicates: 7, IDs: 1}); got != want {
