@@ -31,6 +31,9 @@ type Publication struct {
 	FailOnQuota bool
 	// Broadcast means that the message goes to a topic, for which it is normal to have no subscriber.
 	Broadcast bool
+	// Accepted means that the broker has accepted the message earlier, so its publisher cannot be told of a refusal. Route then ignores a
+	// time header that it cannot read.
+	Accepted bool
 	// AliasKeys are other spellings of the routing key. The message is also routed by these keys, without extra permission checks.
 	AliasKeys []string
 	// Origin, if set, identifies the publisher to JMS subscriptions with the no-local filter.

@@ -21,7 +21,7 @@ func (s *Session) setDueTime(p *Publication, copies []string) error {
 		return nil
 	}
 	err := cmp.Or(s.checkDurationHeaders(p, copies), s.applyDeliverAt(p))
-	if err != nil && s.c.Info.Internal { // the broker accepted the message earlier, as an MQTT will, so a refusal would lose it
+	if err != nil && p.Accepted {
 		s.c.b.ignoredDueTimes.Log(s.Logger(), "invalid header ignored", "reason", err)
 		return nil
 	}

@@ -113,8 +113,9 @@ func TestUnreadableTimeHeadersAreRefusedWhereTheyHaveAnEffect(t *testing.T) {
 		f.succeed(f.session.DeclareExchange(f.ctx, topology.Exchange{Name: "later", Type: topology.Delayed, Arguments: wire.Table{"x-delayed-type": "fanout "}}))
 		f.succeed(nil, f.session.Bind(f.ctx, topology.Binding{Source: "amq.fanout", Destination: "later", ToExchange: true}))
 		f.succeed(nil, f.declareWith("once", wire.Table{"x-message-deduplication": true}))
+		// The first two are refused: a client and the HTTP API. The others publish a will and move a message.
 		sessions := []*core.Session{f.session}
-		for _, info := range []core.Info{{Internal: true}, {ClientProperties: wire.Table{"product": "Warren", "connection_name": "Shovel"}}} {
+		for _, info := range []core.Info{{Internal: true}, {Internal: true}, {ClientProperties: wire.Table{"product": "Warren", "connection_name": "Shovel"}}} {
 			info.Name, info.VHost = "exempt", "/"
 			client := f.broker.NewClient(coretest.Conn{}, info)
 			defer client.Close()
@@ -145,8 +146,9 @@ func TestUnreadableTimeHeadersAreRefusedWhereTheyHaveAnEffect(t *testing.T) {
 			f.succeed(nil, err)
 			for i, session := range sessions {
 				p := &core.Publication{Message: queue.Message{Exchange: c.exchange, RoutingKey: c.key, Properties: properties}, View: *message.Stored(properties)}
+				p.Accepted = i == 2
 				err := session.Route(f.ctx, p)
-				if refused := i == 0 && c.refusal != ""; (err != nil) != refused || (refused && !strings.Contains(err.Error(), c.refusal)) {
+				if refused := i < 2 && c.refusal != ""; (err != nil) != refused || (refused && !strings.Contains(err.Error(), c.refusal)) {
 					f.Errorf("session %d, %+v: %v", i, c, err)
 				}
 				if c.key != "" && len(p.Route.Queues) != 1 {

@@ -181,7 +181,7 @@ func (c *Client) Requeue(to string, m *queue.Message) (routed bool, err error) {
 	for _, name := range []string{"CC", "BCC", "x-deliver-at"} { // these took effect when the message was first published
 		pieces.DropHeader(name)
 	}
-	p := core.Publication{Message: queue.Message{RoutingKey: to, Body: m.Body}, Reliable: true, Mandatory: true, FailOnQuota: true}
+	p := core.Publication{Message: queue.Message{RoutingKey: to, Body: m.Body}, Reliable: true, Mandatory: true, FailOnQuota: true, Accepted: true}
 	if p.Message.Properties, err = pieces.Join(nil); err != nil {
 		return false, err
 	}

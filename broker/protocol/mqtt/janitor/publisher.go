@@ -55,7 +55,7 @@ func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) e
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
 	}
-	publication := core.Publication{Message: *m, AliasKeys: m.Blind, Reliable: true, FailOnQuota: true, Broadcast: true}
+	publication := core.Publication{Message: *m, AliasKeys: m.Blind, Reliable: true, FailOnQuota: true, Broadcast: true, Accepted: true}
 	publication.Message.Stamp = &w.Stamp
 	if publication.View, err = message.Parse(m.Properties); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
