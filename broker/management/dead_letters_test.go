@@ -1,6 +1,7 @@
 package management
 
 import (
+	"github.com/warrenmq/warren/broker/level"
 	"bytes"
 	"context"
 	"errors"
@@ -33,6 +34,7 @@ func deadLetter(t *testing.T, source string, reason queue.Reason, p wire.Propert
 
 // store simulates a queue with the given messages, numbered from 1. A consumer holds the one with the number held.
 func (w *world) store(held uint64, list ...queue.Message) {
+	w.top.SetLevel(level.Sixth)
 	w.browse = func(_ queue.ID, b leader.Browse, filter string) (s leader.BrowsePage, err error) {
 		match, err := MatchMessages(filter)
 		for i := b.After + 1; err == nil && i <= uint64(len(list)); i++ {
@@ -67,8 +69,8 @@ const messagesOfQ = "/api/warren/queues/%2F/q/messages"
 func TestDeadLettersAreCountedInSteps(t *testing.T) {
 	withDeadLetters(t).steps([]step{
 		{"GET " + messagesOfQ + "/deaths?limit=4", 200, `{"groups":[{"reason":"rejected","queue":"q","messages":2,"first":1,"last":3},` +
-			`{"reason":"expired","queue":"gone","messages":1,"first":2,"last":2}],"others":1,"next":4}`},
-		{"GET " + messagesOfQ + "/deaths?after=4", 200, `{"groups":[{"reason":"rejected","queue":"q","messages":2,"first":5,"last":6}],"others":0,"next":null}`},
+			`{"reason":"expired","queue":"gone","messages":1,"first":2,"last":2}],"others":1,"queue_id":"1","next":4}`},
+		{"GET " + messagesOfQ + "/deaths?after=4", 200, `{"groups":[{"reason":"rejected","queue":"q","messages":2,"first":5,"last":6}],"others":0,"queue_id":"1","next":null}`},
 		{"GET " + messagesOfQ + "/deaths?limit=2001", 400, "limit must be"},
 		{"GET " + messagesOfQ + "?death_queue=gone", 200, `{"messages":[{"number":2,`},
 		{"GET " + messagesOfQ + "?death_queue=gone&death_reason=rejected", 200, `{"messages":[],`},
@@ -87,6 +89,36 @@ func TestAGroupActionLeavesLaterMessagesAlone(t *testing.T) {
 	if len(w.operated) != 2 || !reflect.DeepEqual(w.operated[0].Numbers, []uint64{1, 5}) {
 		t.Errorf("operations: %+v, want messages 1 and 5 in the first of two", w.operated)
 	}
+}
+
+func TestAnActionOnAQueueThatWasDeclaredAgainIsRefused(t *testing.T) {
+	w := withDeadLetters(t)
+	const remove = "POST " + messagesOfQ + "/delete "
+	w.steps([]step{
+		{"GET " + messagesOfQ, 200, `"queue_id":"1"`},
+		{remove + `{"numbers":[1],"queue_id":"1","dry_run":true}`, 200, `"done":1`},
+		{remove + `{"numbers":[1],"queue_id":1}`, 400, "not_string"},
+		{"DELETE /api/queues/%2F/q", 204, ""},
+		{"PUT /api/queues/%2F/q {}", 201, ""},
+		{remove + `{"numbers":[1],"queue_id":"1"}`, 409, "declared again"},
+		{remove + `{"filter":{"death_reason":"rejected"},"through":5,"queue_id":"1"}`, 409, "declared again"},
+	})
+	if w.operated != nil {
+		t.Errorf("messages of the new queue were deleted: %+v", w.operated)
+	}
+}
+
+func TestRequestsThatAnOlderLeaderCannotServeAreRefusedAtOnce(t *testing.T) {
+	w := newWorld(t)
+	w.keep(2)
+	w.top.SetLevel(level.Fifth)
+	w.steps([]step{
+		{"GET " + messagesOfQ + "?death_queue=q", 409, "needs cluster level 6"},
+		{"POST " + messagesOfQ + `/requeue {"filter":{"death_reason":"rejected"}}`, 409, "needs cluster level 6"},
+		{editOf("1", ""), 409, "needs cluster level 6"},
+		{"GET " + messagesOfQ + "?text=death_queue", 200, `"messages":[]`},
+		{"GET " + messagesOfQ + "/deaths", 200, `"others":2`},
+	})
 }
 
 func TestDryRunsOfMessageOperationsMakeTheChecks(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
@@ -210,6 +211,9 @@ func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.P
 	case encoding != "auto" && encoding != "base64":
 		return api.BadRequest("Unsupported encoding. Please use auto or base64.")
 	}
+	if err := s.requireFilter(filter); err != nil {
+		return err
+	}
 	memory, err := s.reservePage(w, r, limit, payload)
 	if err != nil {
 		return err
@@ -221,7 +225,8 @@ func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.P
 		return err
 	}
 	page := showPage(&found, q.Stream(), request.Letters, encoding)
-	return replyPage(w, page.Messages, page.Next)
+	page.QueueID = queueID(&q)
+	return replyPage(w, page.Messages, page.position)
 }
 
 // showPage ends the page early if its decoded bodies reach decodedBytesMax.
@@ -229,7 +234,7 @@ func showPage(found *leader.BrowsePage, stream, deadLettered bool, encoding stri
 	list, decoded := make([]browsedMessage, 0, len(found.Messages)), 0
 	for i := range found.Messages {
 		if decoded >= decodedBytesMax {
-			return browsedJSON{list, next(list[i-1].Number)}
+			return browsedJSON{list, position{Next: next(list[i-1].Number)}}
 		}
 		m := showBrowsed(&found.Messages[i], deadLettered, encoding)
 		if stream {
@@ -237,12 +242,34 @@ func showPage(found *leader.BrowsePage, stream, deadLettered bool, encoding stri
 		}
 		list, decoded = append(list, m), decoded+m.Body.size()
 	}
-	return browsedJSON{list, next(found.Next)}
+	return browsedJSON{list, position{Next: next(found.Next)}}
 }
 
 type browsedJSON struct {
 	Messages []browsedMessage `json:"messages"`
-	Next     *uint64          `json:"next"` // null on the last page
+	position
+}
+
+// position says which queue a page is from, and where the next page starts.
+type position struct {
+	QueueID string  `json:"queue_id"`
+	Next    *uint64 `json:"next"` // null on the last page
+}
+
+// queueID tells a queue from an earlier one of the same name, whose messages had the same numbers. It is text, because JavaScript would
+// round a large number.
+func queueID(q *topology.Queue) string { return strconv.FormatUint(uint64(q.ID), 10) }
+
+// checkQueueID refuses a request whose messages were selected in an earlier queue of the same name.
+func checkQueueID(f spec.Object, q *topology.Queue) error {
+	id, isText := f["queue_id"].(string)
+	switch {
+	case f["queue_id"] != nil && !isText:
+		return api.BadField("not_string", "queue_id")
+	case isText && id != queueID(q):
+		return conflict("the queue was deleted and declared again after its messages were listed; list them again")
+	}
+	return nil
 }
 
 func next(n uint64) *uint64 {
@@ -276,6 +303,9 @@ func (s *Browser) operateMessages(what string) api.Handler {
 		}
 		if reason != "" {
 			return api.BadRequest(reason)
+		}
+		if err := cmp.Or(checkQueueID(f, &q), s.requireFilter(search.filter)); err != nil {
+			return err
 		}
 		if o.To != nil {
 			if err := s.checkMove(r, q.VHost, o.To); err != nil {
@@ -408,7 +438,7 @@ func destinationOf(f spec.Object) (*leader.Destination, string) {
 	return &leader.Destination{Queue: queue, Exchange: exchange, Key: key, HasKey: to["routing_key"] != nil}, ""
 }
 
-const operateBody = "numbers:array filter:object state:string limit:integer after:integer through:integer dry_run:boolean"
+const operateBody = "numbers:array filter:object state:string limit:integer after:integer through:integer queue_id:string dry_run:boolean"
 
 func (m browsedMessage) MarshalJSON() ([]byte, error) {
 	type plain browsedMessage

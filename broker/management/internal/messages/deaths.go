@@ -50,7 +50,7 @@ type deathGroup struct {
 type deathsJSON struct {
 	Groups []deathGroup `json:"groups"`
 	Others uint64       `json:"others"` // messages that were never dead-lettered
-	Next   *uint64      `json:"next"`   // null after the last step
+	position
 }
 
 // countDeaths groups the next messages of a queue by their latest death. The client adds up the steps.
@@ -73,7 +73,7 @@ func (s *Browser) countDeaths(w http.ResponseWriter, r *http.Request, p api.Para
 	if err != nil {
 		return err
 	}
-	step, index := deathsJSON{Groups: []deathGroup{}, Next: next(found.Next)}, make(map[death]int)
+	step, index := deathsJSON{Groups: []deathGroup{}, position: position{queueID(&q), next(found.Next)}}, make(map[death]int)
 	for i := range found.Messages {
 		m := &found.Messages[i]
 		d, died := latestDeath(&m.Message)

@@ -48,6 +48,9 @@ func (s *Editor) requeueEdited(w http.ResponseWriter, r *http.Request, p api.Par
 	if q.Stream() {
 		return leader.ErrStream
 	}
+	if err := s.Browser.requireSixthLevel("editing a message"); err != nil { // an older leader does not know filterEditable
+		return err
+	}
 	e, err := readEdit(r)
 	if err != nil {
 		return err

@@ -1,9 +1,12 @@
 package messages
 
 import (
+	"github.com/warrenmq/warren/broker/topology"
+
 	"bytes"
 	"errors"
 	"fmt"
+	"github.com/warrenmq/warren/broker/level"
 	"maps"
 	"net/url"
 	"slices"
@@ -60,6 +63,24 @@ func encodeFilter(filter map[string]any) (encoded, reason string) {
 		}
 	}
 	return words.Encode(), ""
+}
+
+// requireFilter refuses an encoded filter that a queue's leader on an older release may not know. That leader would report itself as
+// unavailable, and the request would be repeated until it times out.
+func (s *Browser) requireFilter(filter string) error {
+	words, err := url.ParseQuery(filter)
+	if err != nil || !(words.Has(filterReason) || words.Has(filterSource)) {
+		return err
+	}
+	return s.requireSixthLevel("selecting dead letters by reason or source queue")
+}
+
+func (s *Browser) requireSixthLevel(feature string) (err error) {
+	s.Defs.View(func(t *topology.Topology) { err = level.Require(feature, level.Sixth, t.Level()) })
+	if err != nil {
+		return conflict("%v", err)
+	}
+	return nil
 }
 
 // filterInQuery is like encodeFilter, but reads the filter from query parameters.

@@ -129,13 +129,13 @@ type withPayload[T any] interface {
 	takePayload() string
 }
 
-// replyPage responds with a page of messages. next is the cursor for the following page.
-func replyPage[T any, P withPayload[T]](w http.ResponseWriter, list []T, next any) error {
-	cursor, err := encodeJSON(next)
+// replyPage responds with a page of messages. rest holds the response's other fields, such as the cursor.
+func replyPage[T any, P withPayload[T]](w http.ResponseWriter, list []T, rest any) error {
+	fields, err := encodeJSON(rest)
 	if err != nil {
 		return err
 	}
-	return replyMessages[T, P](w, `{"messages":`, list, `,"next":`+string(cursor)+`}`)
+	return replyMessages[T, P](w, `{"messages":`, list, ","+string(fields[1:]))
 }
 
 // replyMessages responds with a JSON array of messages, between prefix and suffix. It encodes the payloads piece by piece,

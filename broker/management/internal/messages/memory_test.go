@@ -12,12 +12,12 @@ func TestAPageEncodedInPiecesEqualsOrdinaryJSON(t *testing.T) {
 		{Consumer: `"payload":"`, Reason: `"payload":"`, content: content{Payload: "<"}},
 		{},
 	}} {
-		want, err := encodeJSON(browsedJSON{list, next(7)})
+		want, err := encodeJSON(browsedJSON{list, position{"5", next(7)}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		w := httptest.NewRecorder()
-		err = replyPage(w, list, next(7))
+		err = replyPage(w, list, position{"5", next(7)})
 		if err != nil || w.Body.String() != string(want) {
 			t.Errorf("got %.300s with error %v, want %.300s", w.Body, err, want)
 		}

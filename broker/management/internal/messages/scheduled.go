@@ -93,7 +93,7 @@ func (s *Browser) listScheduled(w http.ResponseWriter, r *http.Request, p api.Pa
 			page.Next = new(fmt.Sprintf("%d-%d", m.ExpiresAt, m.Number))
 		}
 	}
-	return replyPage(w, page.Messages, page.Next)
+	return replyPage(w, page.Messages, map[string]any{"next": page.Next})
 }
 
 // changeScheduled reschedules (PUT) or cancels (DELETE) messages, selected by message ID or by a single number.

@@ -9,6 +9,7 @@ import { get, post, query } from "./api.js";
  * @property {number} messages
  * @property {number} first the lowest message number
  * @property {number} last the highest message number; later arrivals have higher ones
+ * @property {string} queueID the queue in which these numbers were counted
  */
 
 /**
@@ -87,7 +88,7 @@ export async function countGroups(source, stop, report) {
     if (stop.aborted) return;
     for (const group of step.groups) {
       const before = groups.get(keyOf(group));
-      groups.set(keyOf(group), before ? { ...before, messages: before.messages + group.messages, last: group.last } : group);
+      groups.set(keyOf(group), before ? { ...before, messages: before.messages + group.messages, last: group.last } : { ...group, queueID: step.queue_id });
       seen += group.messages;
     }
     [after, others, seen] = [step.next, others + step.others, seen + step.others];
@@ -130,7 +131,7 @@ export const newJob = (action, group) => ({ action, group, after: group.first - 
 export async function runJob(source, job, stop, report) {
   /** @param {Partial<Job>} changes */
   const update = (changes) => report((job = { ...job, ...changes }));
-  const send = () => post(`${source}/${job.action}`, { filter: filterOf(job.group), after: job.after, through: job.group.last, limit: batchMessages });
+  const send = () => post(`${source}/${job.action}`, { filter: filterOf(job.group), after: job.after, through: job.group.last, queue_id: job.group.queueID, limit: batchMessages });
   update({ running: true, error: undefined });
   try {
     while (job.after !== null && !stop.aborted) {

@@ -31,8 +31,8 @@ export function Messages({ q, vhost, name, reload }) {
   const letters = state === "dead_lettered";
   const held = state === "unacknowledged"; // which nobody can deal with but their consumers
   const { data, error, stale, reload: again } = useWatched(where + query({ after, limit: 20, state, ...words }));
-  // A number can mean another message in another state, so a selection holds only in the list where it was made.
-  const list = where + query({ state, ...words });
+  // A number can mean another message in another state or a re-created queue, so a selection holds only in the list where it was made.
+  const list = where + query({ state, ...words, queue_id: data?.queue_id });
   const chosen = selection.list === list ? selection.chosen : new Set();
   const choose = (change) => stale || select((was) => ({ list, chosen: change(was.list === list ? was.chosen : new Set()) }));
   const numbers = [...chosen];
@@ -54,7 +54,7 @@ export function Messages({ q, vhost, name, reload }) {
     let left = numbers.length || (letters ? q.messages_dlx : delayed ? q.messages_delayed : q.messages) || mostAtOnce;
     let [dealt, stayed, reason, next] = [0, 0, "", 0];
     while (next !== null && left > 0 && !reason) {
-      const answer = await post(`${where}/${action}`, { ...these(), ...(all && { after: next, limit: Math.min(left, mostAtOnce) }), ...more });
+      const answer = await post(`${where}/${action}`, { ...these(), queue_id: data?.queue_id, ...(all && { after: next, limit: Math.min(left, mostAtOnce) }), ...more });
       dealt += answer.done;
       stayed += answer.failed + answer.held;
       left -= answer.done + answer.failed + answer.held;
