@@ -70,10 +70,10 @@ release: $(TOOLS)/cyclonedx-gomod ## build archives, Debian packages, bills of m
 release-deps: ## install the Debian packages that release-images and release-upload need
 	@./test/deps publish
 
-release-check: ## fail unless TAG matches the version in cmd/buildinfo and in the Helm chart
+release-check: ## fail unless TAG matches the version in cmd/buildinfo and in the Helm chart, and the documents call it released
 	@./deploy/publish/check
 
-release-images: ## after make release, add the multi-platform images, the chart and the Compose files for REGISTRY; pushes nothing
+release-images: ## after make release, add the multi-platform images, their GPL sources, the chart and the Compose files for REGISTRY; pushes nothing
 	./deploy/publish/images
 
 release-upload: release-check ## publish bin/release in REGISTRY and as the GitHub release of TAG; never replaces published content

@@ -29,6 +29,7 @@ version=$(sed -n 's/^const Number = "\(.*\)"$/\1/p' cmd/buildinfo/buildinfo.go)
 files=bin/release/$version                     # the files to attach to the release
 references=$files/warren-$version-digests.txt # a line NAME:TAG@DIGEST for each image and for the chart
 contents=$files.registry                       # their contents, in a directory for each digest, in skopeo's format "dir"
+sources=warren-$version-shell-sources          # the archive with the Debian sources of the image with a shell, without .tar.gz
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -59,10 +59,11 @@ release_stage() {
 }
 
 # With "legacy", GitHub chooses the latest release by version, so a patch of an older version does not become it.
+# GitHub removes the tag from a draft if an update omits tag_name.
 release_publish() {
 	local change
-	change=$(jq -n --rawfile references "$references" --arg tag "$TAG" \
-		'{draft: false, prerelease: ($tag | contains("-")), make_latest: "legacy", body: "CHANGELOG.md in each archive lists the changes. The images and the Helm chart are:\n\n```\n\($references)```\n"}')
+	change=$(jq -n --rawfile references "$references" --arg tag "$TAG" --arg sources "$sources.tar.gz" \
+		'{tag_name: $tag, draft: false, prerelease: ($tag | contains("-")), make_latest: "legacy", body: "CHANGELOG.md in each archive lists the changes. The images and the Helm chart are:\n\n```\n\($references)```\n\n\($sources) has the sources of BusyBox, Bash and the GNU C Library, which are in the image with a shell.\n"}')
 	github_json PATCH "$releases/$(jq .id <<<"$release")" "$change" >/dev/null
 	echo "published the release $TAG"
 }

@@ -199,6 +199,7 @@ func (f *forge) update(r *http.Request, body []byte) (int, any) {
 	if f.hits(r) {
 		return http.StatusBadGateway, "an outage"
 	}
+	f.release.Tag = "untagged" // as on GitHub, unless the request repeats the tag
 	if err := json.Unmarshal(body, f.release); err != nil {
 		return http.StatusBadRequest, err.Error()
 	}

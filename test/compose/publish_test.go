@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -44,7 +45,7 @@ func TestPublishedRelease(t *testing.T) {
 		"COMMIT=0123abcd", "SOURCE_DATE_EPOCH=1700000000",
 		"USER_GOFLAGS="+os.Getenv("GOFLAGS")) // reuses the packages that were compiled for the tests; test/release builds with a release's own flags
 
-	build := copySources(t)
+	build := preparedSources(t)
 	p.must(ctx, t, "make", "-C", build, "release-check", "release", "release-images",
 		"PLATFORMS=linux/amd64 linux/arm64", "PGO=off", "TOOLS="+filepath.Join(root, "bin/tools"))
 	if !t.Run("upload", func(t *testing.T) { p.uploads(ctx, t, build, p.rebuild(ctx, t, build)) }) {
@@ -55,13 +56,14 @@ func TestPublishedRelease(t *testing.T) {
 	downloads := p.download(t)
 	t.Run("checksums", func(t *testing.T) { p.checksums(ctx, t, downloads) })
 	t.Run("images", func(t *testing.T) { p.images(ctx, t, downloads) })
+	t.Run("sources", func(t *testing.T) { p.sourcePackages(ctx, t, downloads) })
 	t.Run("chart", func(t *testing.T) { p.chart(ctx, t, downloads) })
 	t.Run("Compose cluster", func(t *testing.T) { p.composeCluster(ctx, t, downloads) })
 	t.Run("Debian package", func(t *testing.T) { p.debianNode(ctx, t, downloads) })
 }
 
 func TestPublishingRefusesAnotherVersion(t *testing.T) {
-	sources := copySources(t)
+	sources := preparedSources(t)
 	file := filepath.Join(sources, "deploy/helm/warren/Chart.yaml")
 	chart := string(contentOf(t, file))
 	for _, c := range []struct{ tag, line, replacement, want string }{
@@ -81,10 +83,53 @@ func TestPublishingRefusesAnotherVersion(t *testing.T) {
 	}
 }
 
-func copySources(t *testing.T) string {
+func TestPublishingRefusesDocumentsThatDenyTheRelease(t *testing.T) {
+	sources := preparedSources(t)
+	for _, c := range []struct{ file, claim string }{
+		{"CHANGELOG.md", "Not released yet."},
+		{"README.md", "This version is not released yet."},
+		{"README.md", "No binaries or images are published."},
+		{"docs/operate/deploying.md", "No binaries or images are published yet."},
+	} {
+		file := filepath.Join(sources, c.file)
+		prepared := contentOf(t, file)
+		check(t, os.WriteFile(file, append([]byte(c.claim+"\n"), prepared...), 0o644))
+		for _, target := range []string{"release-check", "release-upload"} {
+			_, err := output(exec.CommandContext(t.Context(), "make", "-C", sources, target, "TAG="+tag, "REGISTRY="))
+			if err == nil || !strings.Contains(err.Error(), "\n"+c.file+":1:") || !strings.Contains(err.Error(), "move the tag") {
+				t.Errorf("make %s with %+v: %v", target, c, err)
+			}
+		}
+		check(t, os.WriteFile(file, prepared, 0o644))
+	}
+	_, err := output(exec.CommandContext(t.Context(), "make", "-C", sources, "release-check", "TAG="+tag))
+	check(t, err)
+}
+
+func TestPublishingRefusesMissingSources(t *testing.T) {
+	dir := t.TempDir()
+	notice := filepath.Join(dir, "SOURCES")
+	for text, want := range map[string]string{
+		"bash (= 0.1-1)\n": "cannot download the source package bash=0.1-1",
+		"bash\n":           "lists no source package",
+	} {
+		check(t, os.WriteFile(notice, []byte(text), 0o644))
+		_, err := output(exec.CommandContext(t.Context(), "../../deploy/publish/sources", dir, notice))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the notice %q: got %v, want the failure %q", text, err, want)
+		}
+	}
+}
+
+// preparedSources returns a copy of the sources whose documents do not deny the release, as in the commit that gets the tag.
+func preparedSources(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	check(t, cluster.CopySources(dir))
+	claims := regexp.MustCompile(`(?i)not released yet|no binaries or images are published`)
+	for _, file := range []string{"CHANGELOG.md", "README.md", "docs/operate/deploying.md"} {
+		check(t, os.WriteFile(filepath.Join(dir, file), claims.ReplaceAll(contentOf(t, dir, file), []byte("released")), 0o644))
+	}
 	return dir
 }
 
@@ -97,7 +142,7 @@ func contentOf(t *testing.T, path ...string) []byte {
 
 // rebuild makes a second build of the same version in another directory. Its chart differs, and its images must not.
 func (p *publication) rebuild(ctx context.Context, t *testing.T, first string) string {
-	second := copySources(t)
+	second := preparedSources(t)
 	check(t, os.CopyFS(filepath.Join(second, "bin/release", version), os.DirFS(filepath.Join(first, "bin/release", version))))
 	check(t, os.WriteFile(filepath.Join(second, "deploy/helm/warren/templates/NOTES.txt"), []byte("Other notes\n"), 0o644))
 	p.must(ctx, t, "make", "-C", second, "release-images")

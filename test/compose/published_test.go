@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -25,12 +26,14 @@ import (
 
 // These are the checks of TestPublishedRelease on what a user downloads and pulls.
 
+const shellSources = "warren-" + version + "-shell-sources"
+
 var machines = map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}
 
 func (p *publication) image() string { return p.registry.host + "/example/warren:" + version }
 
 func (p *publication) checksums(ctx context.Context, t *testing.T, downloads string) {
-	want := []string{"warren-V.tgz", "warren-V-compose.tar.gz", "warren-V-digests.txt"}
+	want := []string{"warren-V.tgz", "warren-V-compose.tar.gz", "warren-V-digests.txt", "warren-V-shell-sources.tar.gz"}
 	for a := range machines {
 		want = append(want, "warren-V-linux-"+a+".tar.gz", "warren-V-linux-"+a+".cdx.json", "warren-V-shell-linux-"+a+".cdx.json", "warren_V_"+a+".deb")
 	}
@@ -74,10 +77,50 @@ func (p *publication) images(ctx context.Context, t *testing.T, downloads string
 				t.Errorf("the image%s and the archive for %s have different binaries", variant, architecture)
 			}
 			materials(t, contentOf(t, downloads, "warren-"+version+variant+"-linux-"+architecture+".cdx.json"), binary, variant != "")
+			if variant != "" {
+				p.notice(ctx, t, downloads, root, architecture)
+			}
 		}
 		if want := []string{"linux/amd64", "linux/arm64"}; !slices.Equal(platforms, want) {
 			t.Errorf("the index of the image%s has %q, want %q", variant, platforms, want)
 		}
+	}
+}
+
+// notice checks that the image in root links to the archive of its sources, and that the archive was made for this image.
+func (p *publication) notice(ctx context.Context, t *testing.T, downloads, root, architecture string) {
+	text := strings.TrimSpace(string(contentOf(t, root, "usr/share/doc/SOURCES")))
+	if link := "/" + repository + "/releases/download/" + tag + "/" + shellSources + ".tar.gz"; !strings.HasSuffix(text, link) {
+		t.Errorf("the notice for %s has no link to %s:\n%s", architecture, link, text)
+	}
+	if archived := p.must(ctx, t, "tar", "-xzOf", filepath.Join(downloads, shellSources+".tar.gz"), shellSources+"/SOURCES-"+architecture); archived != text {
+		t.Errorf("the image for %s has the notice\n%s\nand the archive of the sources has\n%s", architecture, text, archived)
+	}
+}
+
+// sourcePackages checks that the release has every file of every source package that a notice lists, in the listed version.
+func (p *publication) sourcePackages(ctx context.Context, t *testing.T, downloads string) {
+	dir := t.TempDir()
+	p.must(ctx, t, "tar", "-C", dir, "--strip-components=1", "-xzf", filepath.Join(downloads, shellSources+".tar.gz"))
+	listed := regexp.MustCompile(`(\S+) \(= (?:\d+:)?(\S+)\)`) // a file name omits the version's epoch
+	checksum := regexp.MustCompile(`(?m)^ ([0-9a-f]{64}) \d+ (\S+)$`)
+	for architecture := range machines {
+		names := make(map[string]bool)
+		for _, source := range listed.FindAllStringSubmatch(string(contentOf(t, dir, "SOURCES-"+architecture)), -1) {
+			description := source[1] + "_" + source[2] + ".dsc"
+			for _, file := range checksum.FindAllStringSubmatch(string(contentOf(t, dir, description)), -1) {
+				names[source[1]] = true
+				if digestOf(contentOf(t, dir, file[2])) != "sha256:"+file[1] {
+					t.Errorf("%s does not match its checksum in %s", file[2], description)
+				}
+			}
+		}
+		if !names["bash"] || !names["busybox"] || !names["glibc"] {
+			t.Errorf("the release has the sources of %v for %s, want bash, busybox and glibc", names, architecture)
+		}
+	}
+	if release, _ := p.forge.current(); !strings.Contains(release.Body, shellSources+".tar.gz") {
+		t.Errorf("the release's text does not name the archive of the sources: %q", release.Body)
 	}
 }
 
