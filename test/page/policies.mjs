@@ -68,7 +68,7 @@ async function aPreviewEqualsTheEffect() {
   await fitsBothScreens("policy-form");
   await page.keyboard.press("Enter");
   for (const text of ["70 messages would be removed from 2 queues at once (70 dead-lettered, 0 discarded).", `2 queues: ${markup}, orders.eu`,
-    'replaces "base", which takes away consumer-timeout', "1 queue: orders.log"]) await dialog.getByText(text).first().waitFor();
+    'replaces "base", and lacks its consumer-timeout', "1 queue: orders.log"]) await dialog.getByText(text).first().waitFor();
   assert.ok(await button("Save").isDisabled());
   await fitsBothScreens("policy-preview");
   await holds("orders.eu", 100);

@@ -29,7 +29,7 @@ type Counter func([]*topology.Queue) map[queue.ID]Backlog
 
 // Preview returns the effect of a valid change. It fails only if ctx ends.
 func Preview(ctx context.Context, defs api.Catalog, c Change, count Counter) (*PolicyPreview, error) {
-	s := scan{Change: c, preview: &PolicyPreview{
+	s := scan{Change: c, arrivals: newArrivals(), preview: &PolicyPreview{
 		Displaced: []PolicyGroup{}, Outranked: []PolicyGroup{}, Skipped: []PolicyGroup{}, Removals: []PolicyRemoval{}, Warnings: []string{},
 	}}
 	var queues []*topology.Queue
@@ -46,6 +46,9 @@ func Preview(ctx context.Context, defs api.Catalog, c Change, count Counter) (*P
 		}
 		s.countRemovals(s.examineQueues(defs, batch), count)
 	}
+	before := s.preview.Removal
+	s.arrivals.report(defs, c.VHost, count, s.preview)
+	s.preview.overflows = s.preview.Removal.QueuesUnknown - before.QueuesUnknown
 	for batch := range slices.Chunk(exchanges, batchSize) {
 		defs.View(func(t *topology.Topology) {
 			for _, x := range batch {
@@ -70,6 +73,7 @@ func (o object) isExchange() bool { return o.kind == policy.Exchange }
 type scan struct {
 	Change
 	selected policy.Set // the new policy without its keys, so that it also matches the queues that skip it
+	arrivals arrivals
 	preview  *PolicyPreview
 }
 
@@ -103,6 +107,7 @@ func (s *scan) examineQueues(defs api.Catalog, batch []*topology.Queue) (endange
 				continue
 			}
 			*winner = next
+			s.arrivals.changed[q.ID] = policies{user, operator}
 			change := transition{queue: q, before: t.Settings(q), after: policy.Settings(queue.Settings{}, q.Arguments, user, operator)}
 			if len(change.threats()) > 0 {
 				change.fate = fateOf(t, q, &change.after)
@@ -124,7 +129,9 @@ func (s *scan) countRemovals(endangered []transition, count Counter) {
 	backlogs, now := count(queues), time.Now()
 	for i := range endangered {
 		if b, known := backlogs[queues[i].ID]; known {
-			s.preview.addRemovals(endangered[i].removals(b, now))
+			removals := endangered[i].removals(b, now)
+			s.arrivals.add(&endangered[i], b, removals)
+			s.preview.addRemovals(removals)
 		} else {
 			s.preview.addRemovals(endangered[i].unknownRemovals())
 		}
@@ -188,14 +195,14 @@ func displacement(old, next *policy.Policy) (g PolicyGroup, matters bool) {
 	lost := strings.Join(g.Keys, ", ")
 	switch {
 	case next == nil:
-		g.Detail = fmt.Sprintf("No policy replaces %q, which takes away %s", old.Name, lost)
+		g.Detail = fmt.Sprintf("No policy replaces %q, which sets %s", old.Name, lost)
 	case next.Name == old.Name:
 		g.Successor, g.Detail = next.Name, fmt.Sprintf("The policy %q no longer has %s", old.Name, lost)
 		return g, len(g.Keys) > 0
 	case len(g.Keys) == 0:
 		g.Successor, g.Detail = next.Name, fmt.Sprintf("The policy %q replaces %q, and has all its keys", next.Name, old.Name)
 	default:
-		g.Successor, g.Detail = next.Name, fmt.Sprintf("The policy %q replaces %q, which takes away %s", next.Name, old.Name, lost)
+		g.Successor, g.Detail = next.Name, fmt.Sprintf("The policy %q replaces %q, and lacks its %s", next.Name, old.Name, lost)
 	}
 	return g, true
 }

@@ -32,6 +32,8 @@ type PolicyPreview struct {
 	RemovalsOmitted int                 `json:"removals_omitted"`
 
 	Warnings []string `json:"warnings"`
+
+	overflows int // the queues among Removal.QueuesUnknown that have no room for the dead letters of the others
 }
 
 // PolicyTargets is a set of queues and exchanges.
@@ -151,11 +153,17 @@ func (p *PolicyPreview) finish() {
 	}
 	var sentences []string
 	if t.Queues > 0 {
-		sentences = append(sentences, fmt.Sprintf("%s would be removed from %s at once (%d dead-lettered, %d discarded).",
-			amount(t.Known, t.Estimated), counted(t.Queues, "queue"), t.DeadLettered, t.Known-t.DeadLettered))
+		fates := fmt.Sprintf("%d dead-lettered", t.DeadLettered)
+		if t.Known > t.DeadLettered || p.overflows == 0 {
+			fates += fmt.Sprintf(", %d discarded", t.Known-t.DeadLettered)
+		}
+		sentences = append(sentences, fmt.Sprintf("%s would be removed from %s at once (%s).", amount(t.Known, t.Estimated), counted(t.Queues, "queue"), fates))
 	}
-	if t.QueuesUnknown > 0 {
-		sentences = append(sentences, fmt.Sprintf("An unknown number of messages would be removed from %s.", counted(t.QueuesUnknown, "queue")))
+	if n := t.QueuesUnknown - p.overflows; n > 0 {
+		sentences = append(sentences, fmt.Sprintf("An unknown number of messages would be removed from %s.", counted(n, "queue")))
+	}
+	if p.overflows > 0 {
+		sentences = append(sentences, fmt.Sprintf("%s may have no room for the dead letters, so messages can be lost there.", counted(p.overflows, "dead-letter queue")))
 	}
 	if t.QueuesLater > 0 {
 		sentences = append(sentences, fmt.Sprintf("%s could lose messages or be deleted later.", counted(t.QueuesLater, "queue")))
