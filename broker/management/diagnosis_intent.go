@@ -97,8 +97,10 @@ func readPurposes(ctx context.Context, o Observer, queues map[queue.ID]unconsume
 			q.facts.Parks = true
 		}
 		headers := m.Headers()
-		if reason, _ := headers["x-last-death-reason"].(string); reason != "" && reason != queue.Expired.String() {
-			q.facts.DeadLettersOf, _ = headers["x-last-death-queue"].(string)
+		reason, _ := headers["x-last-death-reason"].(string)
+		source, _ := headers["x-last-death-queue"].(string)
+		if reason != "" && reason != queue.Expired.String() && source != q.facts.Name { // a replayed message is back in its source queue
+			q.facts.DeadLettersOf = source
 		}
 	}
 }

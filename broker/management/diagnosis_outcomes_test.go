@@ -121,11 +121,12 @@ func TestIntendedPatternsAreNoFindingsAndHideNone(t *testing.T) {
 	add("delay", topology.Arguments{"x-dead-letter-exchange": "amq.fanout"}, 1, nil, expires)
 	add("expiring", nil, 1, nil, expires)
 	add("failed", nil, 1, nil, died("rejected"))
+	add("replayed", nil, 1, nil, wire.Properties{Present: wire.HasHeaders, Headers: wire.Table{"x-last-death-reason": "rejected", "x-last-death-queue": "replayed"}})
 	add("due", nil, 1, nil, died("expired"))
 	add("last-value", topology.Arguments{"x-max-length": int64(1)}, 1, displaced, wire.Properties{})
 	add("short", topology.Arguments{"x-max-length": int64(2)}, 0, displaced, wire.Properties{})
 	w.server.stuck.observer = observer
-	want := "messages_discarded / short; no_consumers / due; no_consumers / expiring"
+	want := "messages_discarded / short; no_consumers / due; no_consumers / expiring; no_consumers / replayed"
 	if got, _ := w.outcomes("boss", ""); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
