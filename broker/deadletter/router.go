@@ -24,7 +24,10 @@ const targetTimeout = 2 * time.Second
 var errStopped = errors.New("dead-lettering has stopped")
 
 // errUnroutable means that a message is unroutable but must not be dropped.
-var errUnroutable = errors.New("the message is not routed to any queue")
+var (
+	errUnroutable = errors.New("the message is not routed to any queue")
+	errNoSource   = errors.New("the queue that dead-lettered the message no longer exists")
+)
 
 // errAvoided means that a target was skipped because it is known to be full or unresponsive.
 var errAvoided = errors.New("the dead-letter target is full or not responding")
@@ -196,6 +199,9 @@ func (r *Router) send(j *job) {
 		}
 	}
 	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's move could not be routed; fail the move instead of dropping the message
+		if err == nil && j.dead.To.Back {
+			err = errNoSource
+		}
 		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errUnroutable)))
 		return
 	}

@@ -1,10 +1,10 @@
 package management
 
 import (
-	"github.com/warrenmq/warren/broker/level"
 	"bytes"
 	"context"
 	"errors"
+	"github.com/warrenmq/warren/broker/level"
 	"reflect"
 	"strings"
 	"testing"
@@ -127,7 +127,7 @@ func TestDryRunsOfMessageOperationsMakeTheChecks(t *testing.T) {
 	w.steps([]step{
 		{post + `/delete {"filter":{},"dry_run":true}`, 200, `{"done":5,"held":1,"failed":0,"next":null`},
 		{post + `/delete {"numbers":[6,3,1,1,9],"dry_run":true}`, 200, `{"done":2,"held":1,"failed":0,`},
-		{post + `/requeue {"filter":{},"dry_run":true}`, 200, `{"done":3,"held":1,"failed":2,"reason":"not moved: the message is not routed to any queue"`},
+		{post + `/requeue {"filter":{},"dry_run":true}`, 200, `{"done":3,"held":1,"failed":2,"reason":"not moved: the queue that dead-lettered the message no longer exists"`},
 		{post + `/requeue {"numbers":[4],"dry_run":true}`, 200, `"failed":1,"reason":"not moved: the message was never dead-lettered"`},
 		{post + `/move {"numbers":[1],"to":{"queue":"none"},"dry_run":true}`, 200, `{"done":0,"held":0,"failed":1,`},
 		{post + `/move {"numbers":[1],"to":{"exchange":"none"},"dry_run":true}`, 200, `{"done":0,"held":0,"failed":1,`},
@@ -141,6 +141,18 @@ func TestDryRunsOfMessageOperationsMakeTheChecks(t *testing.T) {
 	if w.operated != nil {
 		t.Errorf("dry runs have changed messages: %+v", w.operated)
 	}
+}
+
+func TestADryRunWarnsOfADestinationThatRemovesMessages(t *testing.T) {
+	const move = "POST " + messagesOfQ + `/move {"numbers":[1],"dry_run":true,"to":{"queue":`
+	withDeadLetters(t).steps([]step{
+		{`PUT /api/queues/%2F/short {"arguments":{"x-max-length":10}}`, 201, ""},
+		{`PUT /api/queues/%2F/strict {"arguments":{"x-max-length":10,"x-overflow":"reject-publish"}}`, 201, ""},
+		{`PUT /api/policies/%2F/p {"pattern":"^q$","definition":{"message-ttl":50,"dead-letter-exchange":"x"}}`, 201, ""},
+		{move + `"short"}}`, 200, `"warning":"The queue \"short\" discards its oldest messages when it has more than 10. Those messages are lost`},
+		{move + `"strict"}}`, 200, `{"done":1,"held":0,"failed":0,"next":null`},
+		{"POST " + messagesOfQ + `/requeue {"numbers":[1],"dry_run":true}`, 200, `"warning":"The queue \"q\" dead-letters messages that wait for 50 ms."`},
+	})
 }
 
 // forEditing returns a world whose queue q holds the given messages, and the list of the messages that get published.

@@ -43,6 +43,9 @@ func previewOnOlderNode(c *call, what, queue string, s selection, total int) (su
 // printPreview prints the result of an operation's dry run. It fails if the operation would.
 func printPreview(c *call, what string, sum operated) error {
 	text := what + " " + messageCount(sum.Done)
+	if sum.Warning != "" {
+		c.out.warn(sum.Warning)
+	}
 	if sum.Failed > 0 {
 		return &failure{code: exitUnavailable, text: fmt.Sprintf("Would %s, but fail to %s %d: %s", text, what, sum.Failed, sum.Reason)}
 	}

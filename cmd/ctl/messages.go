@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -271,7 +272,7 @@ func listMessages() *command {
 // operated is the result of an operation on messages.
 type operated struct {
 	Done, Held, Failed uint64
-	Reason             string
+	Reason, Warning    string
 	Next               *uint64
 }
 
@@ -330,6 +331,7 @@ func operateAll(c *call, what, queue string, s selection, to map[string]any, tot
 			return sum, err
 		}
 		sum.Done, sum.Held, sum.Failed, sum.Reason = sum.Done+one.Done, sum.Held+one.Held, one.Failed, one.Reason
+		sum.Warning = cmp.Or(sum.Warning, one.Warning)
 		seen.Store(int64(sum.Done + sum.Held))
 		if one.Failed > 0 || one.Next == nil || int(seen.Load()) >= total {
 			return sum, nil

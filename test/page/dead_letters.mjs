@@ -129,7 +129,7 @@ try {
   await button("Replay", group("expired")).click();
   await button("Replay", dialog).click();
   assert.deepEqual(await result("Replay stopped"), { Replayed: 0, Skipped: 0, Failed: 250, Remaining: 2750 });
-  await bench.getByText("not routed to any queue").waitFor();
+  await bench.getByText("no longer exists").waitFor();
   await counted(9999);
   await look("failed");
   await page.route("**/messages/delete", async (route) => (await route.fetch(), route.abort()), { times: 1 }); // the first response is lost

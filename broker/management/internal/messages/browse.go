@@ -337,16 +337,18 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			return err
 		}
 		s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done)
-		return api.Reply(w, operatedJSON{done.Done, done.Held + held, done.Failed, done.Cause, next(more)})
+		return api.Reply(w, operatedJSON{Done: done.Done, Held: done.Held + held, Failed: done.Failed, Reason: done.Cause, Next: next(more)})
 	}
 }
 
 type operatedJSON struct {
-	Done   uint64  `json:"done"`
-	Held   uint64  `json:"held" renamed:"unacknowledged"` // messages skipped because consumers hold them
-	Failed uint64  `json:"failed"`                        // could not be moved
-	Reason string  `json:"reason,omitempty"`
-	Next   *uint64 `json:"next"` // cursor (a message number) for continuing the search; null at the end
+	Done   uint64 `json:"done"`
+	Held   uint64 `json:"held" renamed:"unacknowledged"` // messages skipped because consumers hold them
+	Failed uint64 `json:"failed"`                        // could not be moved
+	Reason string `json:"reason,omitempty"`
+	// Warning is set by a dry run if the destination's limits can remove the messages again.
+	Warning string  `json:"warning,omitempty"`
+	Next    *uint64 `json:"next"` // cursor (a message number) for continuing the search; null at the end
 }
 
 // checkMove checks that the caller may publish to the destination of a move. It cannot check each message's own routing key. A caller with

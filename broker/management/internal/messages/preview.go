@@ -2,7 +2,10 @@ package messages
 
 import (
 	"cmp"
+	"fmt"
+	"github.com/warrenmq/warren/broker/queue"
 	"net/http"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
@@ -12,6 +15,7 @@ import (
 // The reasons for which a move fails, as the dead-letter router words them.
 const (
 	neverDied  = "not moved: the message was never dead-lettered"
+	noSource   = "not moved: the queue that dead-lettered the message no longer exists"
 	unroutable = "not moved: the message is not routed to any queue"
 )
 
@@ -24,10 +28,10 @@ func (s *Browser) preview(w http.ResponseWriter, r *http.Request, q *topology.Qu
 	count := func(m *leader.Browsed) {
 		if m.Held {
 			result.Held++
-		} else if reason := s.obstacle(q.VHost, o.To, m); reason != "" {
+		} else if reason, warning := s.obstacle(q.VHost, o.To, m); reason != "" {
 			result.Failed, result.Reason = result.Failed+1, cmp.Or(result.Reason, reason)
 		} else {
-			result.Done++
+			result.Done, result.Warning = result.Done+1, cmp.Or(result.Warning, warning)
 		}
 	}
 	var more uint64
@@ -43,23 +47,48 @@ func (s *Browser) preview(w http.ResponseWriter, r *http.Request, q *topology.Qu
 	return api.Reply(w, result)
 }
 
-// obstacle returns why a message cannot be moved, or "". It predicts neither an exchange's routing nor the refusal of a full queue.
-func (s *Browser) obstacle(vhost string, to *leader.Destination, m *leader.Browsed) (reason string) {
+// obstacle returns why a message cannot be moved, or "". It predicts neither an exchange's routing nor the refusal of a full queue. The
+// warning is that of limitWarning.
+func (s *Browser) obstacle(vhost string, to *leader.Destination, m *leader.Browsed) (reason, warning string) {
 	if to == nil {
-		return ""
+		return "", ""
 	}
-	target := to.Queue
+	target, missing := to.Queue, unroutable
 	if to.Back {
 		d, died := latestDeath(&m.Message)
 		if !died {
-			return neverDied
+			return neverDied, ""
 		}
-		target = d.Queue
+		target, missing = d.Queue, noSource
 	}
 	s.Defs.View(func(t *topology.Topology) {
-		if (target != "" && t.LiveQueue(vhost, target) == nil) || (to.Exchange != "" && t.Exchange(vhost, to.Exchange) == nil) {
-			reason = unroutable
+		if q := t.LiveQueue(vhost, target); q != nil {
+			warning = limitWarning(target, new(t.Settings(q)))
+		} else if target != "" || (to.Exchange != "" && t.Exchange(vhost, to.Exchange) == nil) {
+			reason = missing
 		}
 	})
-	return reason
+	return reason, warning
+}
+
+// limitWarning says how a queue's limits remove messages after it has confirmed them, or returns "".
+func limitWarning(name string, s *queue.Settings) string {
+	var cases []string
+	if s.MaxLength.Set && s.Overflow == queue.DropHead {
+		cases = append(cases, fmt.Sprintf("its oldest messages when it has more than %d", s.MaxLength.N))
+	}
+	if s.MaxLengthBytes.Set && s.Overflow == queue.DropHead {
+		cases = append(cases, fmt.Sprintf("its oldest messages when it has more than %d bytes", s.MaxLengthBytes.N))
+	}
+	if s.MessageTTL.Set {
+		cases = append(cases, fmt.Sprintf("messages that wait for %d ms", s.MessageTTL.N))
+	}
+	switch what := strings.Join(cases, ", and "); {
+	case what == "" || s.Stream:
+		return ""
+	case s.DeadLetters:
+		return fmt.Sprintf("The queue %q dead-letters %s.", name, what)
+	default:
+		return fmt.Sprintf("The queue %q discards %s. Those messages are lost, so check that it has room and consumers.", name, what)
+	}
 }
