@@ -26,6 +26,7 @@ type nodeFacts struct {
 	Unroutable []doctor.Unroutable
 	Outcomes   *nodeOutcomes    // nil from a node of release 0.3.0
 	Holders    []*doctor.Holder `json:",omitempty"`
+	Unchecked  int              `json:",omitempty"` // queues with a symptom that the node's limits left out; 0 from a node of release 0.4.0
 }
 
 type queueFacts struct {
@@ -45,7 +46,8 @@ func (s *stuckAPI) localFacts(ctx context.Context, req *nodequery.Request) nodeF
 	f.Unroutable = f.Outcomes.unroutable()
 	all := scanBacklogs(ctx, s.observer)
 	groupIDs := all.idsByGroup()
-	ids, looping := s.suspects(ctx, req, second, all, groupIDs)
+	ids, looping, unchecked := s.suspects(ctx, req, second, all, groupIDs)
+	f.Unchecked = unchecked
 	queues := s.observer.Queues(ctx, ids, &stats.Ranges{stats.Lengths: perSecond, stats.Rates: perSecond})
 	facts, unconsumed := make([]doctor.Queue, len(queues)), make(map[queue.ID]unconsumedQueue)
 	for i := range queues {
@@ -68,8 +70,15 @@ func (s *stuckAPI) localFacts(ctx context.Context, req *nodequery.Request) nodeF
 }
 
 // suspects selects the worst queues by each symptom, so that only a bounded number of histories is read. It also counts the looping
-// messages of the queues with the most redeliveries.
-func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second int64, all backlogs, groupIDs idsByGroup) (ids []queue.ID, looping map[queue.ID]uint64) {
+// messages of the queues with the most redeliveries. unchecked is the number of queues whose symptoms will not all be examined.
+func (s *stuckAPI) suspects(
+	ctx context.Context, req *nodequery.Request, second int64, all backlogs, groupIDs idsByGroup,
+) (ids []queue.ID, looping map[queue.ID]uint64, unchecked int) {
+	var skipped []queue.ID
+	add := func(values []leader.Value) {
+		worst, rest := s.worstQueues(values, req)
+		ids, skipped = append(ids, worst...), append(skipped, rest...)
+	}
 	column := func(c observe.Column) (values []leader.Value) {
 		for _, g := range s.observer.Column(ctx, c) {
 			values = append(values, g.Values...)
@@ -84,13 +93,16 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 	unconsumed := all.values(func(b *backlog) (uint64, bool) { return b.ready + b.unacked, !b.consumed })
 	letters := all.values(func(b *backlog) (uint64, bool) { return b.deadLetters, true })
 	growth := column(observe.Column{Kind: observe.AverageRate, Samples: stats.Range{Last: second, Step: doctor.Window / 3, Count: 2}})
-	ids = s.worstQueues(column(observe.Column{Kind: observe.RecentLosses}), req)
-	ids = append(ids, s.worstQueues(all.values(func(b *backlog) (uint64, bool) { return 1, b.copying }), req)...)
+	add(column(observe.Column{Kind: observe.RecentLosses}))
+	add(all.values(func(b *backlog) (uint64, bool) { return 1, b.copying }))
 	for _, values := range append(jobSuspects(all, groupIDs), consumed, unconsumed, growth, letters) {
-		ids = append(ids, s.worstQueues(s.withoutStreams(values), req)...)
+		add(s.withoutStreams(values))
 	}
 	looping = make(map[queue.ID]uint64)
-	for _, q := range s.largest(s.withoutStreams(s.observer.Rates(ctx, columnOf(stats.QueueSchema, "redeliver"))), req.VHosts, maxLoopChecks) {
+	rates := s.withoutStreams(s.observer.Rates(ctx, columnOf(stats.QueueSchema, "redeliver")))
+	redelivering := s.largest(rates, req.VHosts, len(rates))
+	scanned := min(maxLoopChecks, len(redelivering))
+	for _, q := range redelivering[:scanned] {
 		ids = append(ids, q.id)
 		for _, one := range s.observer.Queues(ctx, []queue.ID{q.id}, &stats.Ranges{}) { // only a query for one queue has Returns
 			for _, n := range one.Returns[slices.Index(leader.ReturnBounds[:], doctor.LoopRequeues-1)+1:] {
@@ -99,7 +111,16 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 		}
 	}
 	slices.Sort(ids)
-	return slices.Compact(ids), looping
+	ids = slices.Compact(ids)
+	skipped = slices.DeleteFunc(skipped, func(id queue.ID) bool { // selected by another symptom
+		_, selected := slices.BinarySearch(ids, id)
+		return selected
+	})
+	for _, q := range redelivering[scanned:] { // no other symptom makes up for the scan
+		skipped = append(skipped, q.id)
+	}
+	slices.Sort(skipped)
+	return ids, looping, len(slices.Compact(skipped))
 }
 
 func (s *stuckAPI) withoutStreams(values []leader.Value) []leader.Value {
@@ -113,24 +134,28 @@ func (s *stuckAPI) withoutStreams(values []leader.Value) []leader.Value {
 }
 
 // worstQueues is like largest, but has a second limit for the queues whose symptoms may be intended or silenced, so that they cannot hide
-// the others.
-func (s *stuckAPI) worstQueues(values []leader.Value, req *nodequery.Request) (ids []queue.ID) {
+// the others. rest holds the queues beyond the limits.
+func (s *stuckAPI) worstQueues(values []leader.Value, req *nodequery.Request) (ids, rest []queue.ID) {
 	all := s.largest(values, req.VHosts, len(values))
 	var others, intended int
 	for batch := range slices.Chunk(all, targetScanBatch) {
 		s.defs.View(func(t *topology.Topology) {
-			for i := 0; i < len(batch) && others < req.Limit; i++ {
+			for i := range batch {
 				switch q := t.QueueByID(batch[i].id); {
 				case q == nil:
+				case others >= req.Limit:
+					rest = append(rest, q.ID)
 				case !mayBeIntended(t, q):
 					others, ids = others+1, append(ids, q.ID)
 				case intended < req.Limit:
 					intended, ids = intended+1, append(ids, q.ID)
+				default:
+					rest = append(rest, q.ID)
 				}
 			}
 		})
 	}
-	return ids
+	return ids, rest
 }
 
 // queueFacts converts a queue's statistics, and reports whether the queue has a dead-letter exchange. A deleted queue has no facts.

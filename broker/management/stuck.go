@@ -62,6 +62,9 @@ type stuckJSON struct {
 	Silenced []doctor.Finding `json:"silenced,omitempty"`
 	Notes    []string         `json:"notes,omitempty"`
 
+	// UncheckedQueues counts the queues that have a symptom, but not one of a node's worst. They may have a problem without a finding.
+	UncheckedQueues int `json:"unchecked_queues,omitempty"`
+
 	Blocked        []stuckClient       `json:"blocked"` // blocked publishers
 	Leaderless     []leaderlessQueue   `json:"leaderless"`
 	Unacknowledged []stuckQueue        `json:"unacknowledged"` // queues whose consumers hold messages without acknowledging any
@@ -149,6 +152,12 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, p api.Params) e
 	report := doctor.Diagnose(facts)
 	sum.Silenced, sum.Notes = report.Silenced, append(report.Notes, moves.Notes(s.defs, request.VHosts)...)
 	sum.Verdict, sum.Summary, sum.Findings, sum.Unknown = report.Verdict, report.Summary, report.Findings, report.Unknown
+	for i := range reports.facts {
+		sum.UncheckedQueues += reports.facts[i].Unchecked
+	}
+	if n := sum.UncheckedQueues; n > 0 {
+		sum.Notes = append(sum.Notes, fmt.Sprintf("Each node examines only its worst queues. Queues with a symptom that were not fully checked: %d.", n))
+	}
 	return api.Reply(w, &sum)
 }
 
