@@ -141,6 +141,7 @@ for (const [name, response, reason] of [
   ["failed", { status: 503, json: { reason: "no leader" } }, "no leader"],
   ["partial", { json: { verdict: "unknown", unknown: ["n2 did not respond"] } }, "n2 did not respond"],
   ["truncated", { json: { verdict: "findings", findings: crowd } }, "Only 100 queues"],
+  ["selective", { json: { verdict: "healthy", unchecked_queues: 7 } }, "which left out 7"],
 ]) {
   let requests = 0;
   await test(`no_queue_is_green_after_a_${name}_report`, "queues", async (page) => {
@@ -150,6 +151,13 @@ for (const [name, response, reason] of [
     assert(requests < 21, `${requests} reports were requested for 21 rows`);
   }, { prepare: (page) => page.route(/api\/warren\/stuck/, (route) => (requests++, route.fulfill(response))) });
 }
+
+const loss = { kind: "messages_discarded", severity: "warning", summary: "The log has lost messages", vhost, queue: "log", remedy: "Check the disk" };
+await test("a_stream_shows_its_findings", "streams", async (page) => {
+  await stateOf(page, "log").and(page.locator(".warn")).waitFor();
+  await page.getByRole("link", { name: "log", exact: true }).click();
+  await page.locator(".finding", { hasText: loss.summary }).getByText(loss.remedy).waitFor();
+}, { prepare: (page) => page.route(/api\/warren\/stuck/, (route) => route.fulfill({ json: { verdict: "findings", findings: [loss] } })) });
 
 await test("a_user_without_monitoring_sees_the_hung_consumer", "queues", async (page) => {
   await stateOf(page, hung).and(page.locator(".warn")).getByText("not acking").waitFor();

@@ -14,7 +14,7 @@ import { LagChart, deleteOffset, missedBadge, resetOffset, useLagHistory } from 
 import { Ledger } from "../parts/ledger.js";
 import { PauseButton } from "../parts/pause.js";
 import { publish } from "../parts/publish.js";
-import { FindingsBadge } from "../parts/queuestate.js";
+import { FindingsBadge, QueueFindings } from "../parts/queuestate.js";
 import { Scheduled } from "../parts/scheduled.js";
 import { Place } from "../parts/place.js";
 import { Age, Empty, Facts, Figure, Node, Redirect, Section, Trouble } from "../parts/small.js";
@@ -121,6 +121,7 @@ function Overview({ q, vhost, name, past, at, lags, allowed }) {
   /** @param {number} offset */
   const offsetText = (offset) => (q.messages > 0 ? count(offset) : "–");
   return html`
+    <${QueueFindings} q=${q} except=${unavailableMessages(vhost, name)} />
     <div class="figures">
       <${Figure} name="Messages" value=${q.messages ?? "–"} />
       <${Figure} name="Size" value=${bytes(q.message_bytes)} />

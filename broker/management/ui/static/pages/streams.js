@@ -13,7 +13,7 @@ import { publish } from "../parts/publish.js";
 import { Place, whereabouts } from "../parts/place.js";
 import { Badge, Empty, Figure, Node, Section, Trouble } from "../parts/small.js";
 import { Listing, Table } from "../parts/table.js";
-import { VHostChoice } from "./queues.js";
+import { VHostChoice, queueState } from "./queues.js";
 import { Stream, retention } from "./stream.js";
 
 /**
@@ -38,7 +38,8 @@ import { Stream, retention } from "./stream.js";
  */
 
 /** @param {Summary} s */
-const stateBadge = (s) => html`<${Badge} is=${s.state === "running" ? "ok" : s.state === "down" ? "bad" : "warn"}>${s.state}<//>
+const stateBadge = (s) => html`${s.state === "running" && !s.super_stream ? queueState(s)
+    : html`<${Badge} is=${s.state === "running" ? "ok" : s.state === "down" ? "bad" : "warn"}>${s.state}<//>`}
   ${!s.super_stream && unavailableMessages(s.vhost, s.name).length > 0 && html`<small><${Badge} is="bad">messages unavailable<//></small>`}`;
 
 /** @type {Column} */

@@ -25,7 +25,7 @@ import { Badge, Node, Section } from "./small.js";
  * @property {string} remedy
  */
 
-/** @typedef {{verdict?: string, summary?: string, findings?: Finding[], unknown?: string[], silenced?: Finding[], notes?: string[]}} Diagnosis */
+/** @typedef {{verdict?: string, summary?: string, findings?: Finding[], unknown?: string[], silenced?: Finding[], notes?: string[], unchecked_queues?: number}} Diagnosis */
 
 /**
  * @param {{of: Diagnosis}} props

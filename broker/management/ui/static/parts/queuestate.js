@@ -2,6 +2,7 @@
 import { html } from "../lib/html.js";
 import { useDiagnosis } from "../lib/diagnosis.js";
 import { refusesPublishes } from "../lib/features.js";
+import { count } from "../lib/format.js";
 import { OneFinding } from "./findings.js";
 import { Badge } from "./small.js";
 
@@ -37,6 +38,7 @@ function doubtAbout(report) {
   if (!report) return "The check is in progress.";
   if (report.unknown?.length) return report.unknown.join(" ");
   if (!["healthy", "findings"].includes(report.verdict ?? "")) return "The report has no verdict.";
+  if (report.unchecked_queues) return `Each node examines only its worst queues, which left out ${count(report.unchecked_queues)}.`;
   const counts = new Map();
   for (const f of report.findings ?? []) if (f.queue) counts.set(f.kind, (counts.get(f.kind) ?? 0) + 1);
   return [...counts.values()].some((n) => n >= maxPerKind) ? `Only ${maxPerKind} queues with the same problem are reported.` : "";
@@ -95,10 +97,12 @@ export function FindingsBadge({ q }) {
 
 /**
  * Shows a queue's findings with their evidence and remedies.
- * @param {{q: Queue}} props
+ * @param {{q: Queue, except?: Finding[]}} props The page already shows the findings in except.
  * @returns {unknown}
  */
-export const QueueFindings = ({ q }) => findingsOf(useDiagnosis(), q).map((f) => html`<${OneFinding} key=${f.kind + f.summary} of=${f} onItsPage />`);
+export const QueueFindings = ({ q, except = [] }) =>
+  findingsOf(useDiagnosis(), q).filter((f) => !except.some(({ kind }) => kind === f.kind))
+    .map((f) => html`<${OneFinding} key=${f.kind + f.summary} of=${f} onItsPage />`);
 
 /**
  * Explains why the queues without findings are not green.

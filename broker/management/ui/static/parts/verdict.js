@@ -7,7 +7,7 @@ import { Badge } from "./small.js";
 /** @returns {unknown} */
 export function Verdict() {
   const report = useDiagnosis();
-  const first = report?.findings?.[0]?.summary ?? report?.unknown?.[0];
+  const first = report?.findings?.[0]?.summary ?? report?.unknown?.[0] ?? (report?.unchecked_queues && "some queues were not checked");
   const summary = [report?.summary, first].filter(Boolean).join(": ");
   return html`<section class="verdict" aria-label="Doctor's verdict">
     <b>Doctor</b>
