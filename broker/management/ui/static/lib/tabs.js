@@ -1,9 +1,12 @@
 // Passes the login between the open tabs of one UI, so that a new tab needs no password. No credentials are stored outside the tabs.
+//
+// Browsers isolate origins, not paths, so any page of the same origin can ask for the login. Such a page could also read the
+// sessionStorage of a UI tab that it opens, or that navigates to it. Only an origin of its own protects the UI from other applications.
 import { logout, resume, session } from "./session.js";
 
 /** Asks the other tabs for their login if this tab has none, and responds to theirs. A logout applies to all of them. */
 export function shareSession() {
-  // Different clusters may be served under different paths of one origin.
+  // Different clusters may be served under different paths of one origin. The name keeps their logins from being mixed up.
   const name = "warren.session " + new URL(".", location.href).pathname;
   const channel = new BroadcastChannel(name);
 
