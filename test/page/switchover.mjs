@@ -46,6 +46,11 @@ await visit(browser, "a_failed_check_needs_force_and_a_refusal_is_shown", standb
   await screenshot(page, "switchover-failed-check");
   await button(dialog, "Switch over").click();
   await page.getByRole("alert").getByText("The switchover has failed: timed out with force true").waitFor();
+  await page.goto(`${standby}/#/queues`);
+  await button(page, "Options").waitFor();
+  await page.goto(`${standby}/#/`);
+  await following(page);
+  assert.equal(await page.getByText("The switchover has failed").count(), 0, "a result was shown again");
 }, {
   viewport: phone,
   prepare: (page) => page.route(/api\/standby\/switchover/, (route) => {
@@ -72,6 +77,20 @@ await visit(browser, "a_switchover_is_checked_confirmed_and_reported", standby, 
   await screenshot(page, "switchover-done");
   await page.goto(`${standby}/#/queues/%2F/orders`);
   await becomes(page, "Purge", "enabled");
+});
+
+await visit(browser, "a_result_ends_when_the_role_changes_again", primary, async (page) => {
+  await following(page);
+  await button(page, "Switch over").click();
+  await page.locator("dialog").getByLabel(/^Type/).fill(await page.locator(".top .cluster").textContent());
+  await page.keyboard.press("Enter");
+  const result = page.getByText("The outcome is unknown");
+  await result.waitFor();
+  await apiOf(primary)("POST", "standby/switchover", { force: true });
+  await page.locator(".facts").getByText("primary", { exact: true }).waitFor();
+  await result.waitFor({ state: "detached" });
+}, {
+  prepare: (page) => page.route(/api\/standby\/switchover/, (route) => (route.request().postDataJSON().dry_run ? route.fulfill({ json: {} }) : route.abort())),
 });
 
 await browser.close();

@@ -39,7 +39,7 @@ export function StandbyPanel() {
   const trouble = error ?? (connected.value ? undefined : new Error("The state is unknown while the page reconnects."));
   const status = !trouble && data;
   return html`<${Section} title="Warm standby" aside=${status && may.administer.value && html`<${SwitchoverButton} status=${status} />`}>
-    <${SwitchoverProgress} /><${Trouble} error=${trouble} />${status && html`<${Facts} of=${facts(status)} />`}
+    <${SwitchoverProgress} role=${data?.role} /><${Trouble} error=${trouble} />${status && html`<${Facts} of=${facts(status)} />`}
   <//>`;
 }
 

@@ -1,6 +1,7 @@
 // A standby's switchover: its checks, the confirmation, the progress and the result.
-import { html, signal } from "../lib/html.js";
+import { html, signal, useEffect } from "../lib/html.js";
 import { del, post } from "../lib/api.js";
+import { when } from "../lib/format.js";
 import { session } from "../lib/session.js";
 import { ctl, option } from "../lib/shell.js";
 import { ask } from "./dialog.js";
@@ -11,27 +12,42 @@ import { Badge } from "./small.js";
  * @typedef {{subject: string, result: string, text: string}} Check
  * @typedef {import("./standby.js").StandbyStatus} Status
  * @typedef {{force?: boolean}} Values
+ * @typedef {{text?: string, busy?: boolean, failed?: boolean, at?: number}} Attempt
  */
 
 const target = "standby/switchover";
 
 /** What the latest attempt is doing, or how it has ended. It outlasts the dialog, as the switchover does.
- * @type {{value: {text?: string, busy?: boolean, failed?: boolean}}} */
+ * @type {{value: Attempt}} */
 const attempt = signal({});
 session.subscribe(() => (attempt.value = {}));
+
+/** Shows a step in progress, and returns a function that shows its result. That function returns false if the user has logged out since.
+ * @param {string} text @returns {(result: Attempt) => boolean} */
+function begin(text) {
+  const step = (attempt.value = { busy: true, text });
+  return (result) => {
+    if (attempt.value !== step) return false;
+    attempt.value = { ...result, at: Date.now() };
+    return true;
+  };
+}
+
+function dropResult() {
+  if (!attempt.value.busy) attempt.value = {};
+}
 
 /** @type {Record<string, string>} */
 const looks = { ok: "ok", warning: "warn", failed: "bad" };
 
 /** @param {Status} s */
 async function check(s) {
-  attempt.value = { busy: true, text: "Checking both clusters…" };
+  const end = begin("Checking both clusters…");
   try {
     const { checks = [] } = await post(target, { dry_run: true });
-    attempt.value = {};
-    confirm(s, checks);
+    if (end({})) confirm(s, checks);
   } catch (error) {
-    attempt.value = { failed: true, text: `A switchover is not possible: ${/** @type {Error} */ (error).message}` };
+    end({ failed: true, text: `A switchover is not possible: ${/** @type {Error} */ (error).message}` });
   }
 }
 
@@ -54,14 +70,14 @@ function confirm(s, checks) {
 
 /** @param {Status} s @param {Values} v */
 async function run(s, { force }) {
-  attempt.value = { busy: true, text: `Switching over: waiting for ${s.peer_name} to close and send its last changes…` };
+  const end = begin(`Switching over: waiting for ${s.peer_name} to close and send its last changes…`);
   try {
     await post(target, { force });
-    attempt.value = { text: "The switchover is complete. This cluster is the primary, and accepts clients." };
+    end({ text: "The switchover is complete. This cluster is the primary, and accepts clients." });
   } catch (error) {
     const { status, message } = /** @type {Error & {status: number}} */ (error);
     const refused = status >= 400 && status < 500; // after any other failure, the clusters may continue
-    attempt.value = { failed: true, text: refused ? `The switchover has failed: ${message}` : `The outcome is unknown, so check the role below: ${message}` };
+    end({ failed: true, text: refused ? `The switchover has failed: ${message}` : `The outcome is unknown, so check the role below: ${message}` });
   }
 }
 
@@ -82,8 +98,17 @@ export function SwitchoverButton({ status }) {
     : html`<button type="button" disabled=${attempt.value.busy} onClick=${() => check(status)}>Switch over</button>`;
 }
 
-/** @returns {unknown} */
-export function SwitchoverProgress() {
-  const { text, busy, failed } = attempt.value;
-  return text && html`<p class=${failed ? "trouble" : "switchover-progress"} role=${failed ? "alert" : "status"}>${busy && html`<progress aria-hidden="true" /> `}${text}</p>`;
+/**
+ * Shows the progress, and then the result until the user leaves the page or the cluster's role contradicts it.
+ * @param {{role?: string}} props
+ * @returns {unknown}
+ */
+export function SwitchoverProgress({ role }) {
+  const { text, busy, failed, at } = attempt.value;
+  useEffect(() => dropResult, []);
+  useEffect(() => { // only when the role changes, because the status can lag behind the result
+    if (role && role !== (attempt.value.failed ? "standby" : "primary")) dropResult();
+  }, [role]);
+  return text && html`<p class=${failed ? "trouble" : "switchover-progress"} role=${failed ? "alert" : "status"}>
+    ${busy ? html`<progress aria-hidden="true" /> ` : `${when(at)}: `}${text}</p>`;
 }
