@@ -39,6 +39,13 @@ func TestPagesShowFindingsAndTheirPlace(t *testing.T) {
 	script.Report(t, cases, err)
 }
 
+func TestInterruptedActionsInABrowser(t *testing.T) {
+	ctx, command := prepareVisit(t)
+	n := cluster.RunForTest(ctx, t, cluster.Options{Size: 1}).Nodes[0]
+	cases, err := script.Run(ctx, command("interruptions.mjs", "http://"+n.HTTP, n.AMQP))
+	script.Report(t, cases, err)
+}
+
 func TestSwitchoverInABrowser(t *testing.T) {
 	ctx, command := prepareVisit(t)
 	primary := cluster.RunForTest(ctx, t, cluster.Options{Size: 1})

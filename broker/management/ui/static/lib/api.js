@@ -44,25 +44,31 @@ export async function request(method, target, body, { headers = {}, signal } = {
     init.body = body instanceof Blob ? body : JSON.stringify(body);
     init.headers["content-type"] = "application/json";
   }
-  let answer;
+  let answer, value;
   try {
     answer = await fetch("api/" + target, init);
+    const text = await answer.text();
+    value = text && answer.headers.get("content-type")?.includes("json") ? parseResponse(text) : text;
   } catch (err) {
-    if (err.name === "AbortError") throw err;
-    throw new Refusal(0, "Cannot reach the node. Check that it is running and that your network connection works.");
+    const timedOut = signal?.reason?.name === "TimeoutError";
+    if (err.name === "AbortError" && !timedOut) throw err;
+    const problem = timedOut ? "The node did not respond in time." : answer ? "The node's response was incomplete."
+      : "Cannot reach the node. Check that it is running and that your network connection works.";
+    throw new Refusal(0, method === "GET" ? problem : `${problem} A requested change may still have been made.`);
   }
-  const text = await answer.text();
-  const value = text && answer.headers.get("content-type")?.includes("json") ? parseResponse(text) : text;
   if (answer.status === 401 && value?.error !== "not_authorised") logout(); // "not_authorised" is known, and may not
   if (!answer.ok) throw Object.assign(new Refusal(answer.status, value?.reason || value?.error || answer.statusText), { body: value });
   if (method !== "GET") warnings.value = warningsIn(answer.headers.get("warning"));
   return value;
 }
 
+/** Returns the options that make a request fail if its connection hangs. A node ends most requests within 55 s, including their wait for admission. */
+export const timeLimit = () => ({ signal: AbortSignal.timeout(60_000) });
+
 export const get = (target, options) => request("GET", target, undefined, options);
 export const put = (target, body = {}) => request("PUT", target, body);
 /** Like put, but the node refuses to replace an existing object.
  * @param {string} target @param {object} body */
 export const create = (target, body) => request("PUT", target, body, { headers: { "if-none-match": "*" } });
-export const post = (target, body = {}) => request("POST", target, body);
+export const post = (target, body = {}, options = {}) => request("POST", target, body, options);
 export const del = (target, options) => request("DELETE", target, undefined, options);

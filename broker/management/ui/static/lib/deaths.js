@@ -1,5 +1,5 @@
 // Counts a queue's dead letters, and replays or deletes a group of them. Both work in steps, and outlast a node failure.
-import { get, post, query } from "./api.js";
+import { get, post, query, timeLimit } from "./api.js";
 
 /**
  * The messages that one queue has last dead-lettered for one reason.
@@ -83,7 +83,7 @@ export async function countGroups(source, stop, report) {
   /** @type {Map<string, Group>} */
   const groups = new Map();
   for (let after = 0, others = 0, seen = 0; after !== null && !stop.aborted; ) {
-    const step = await patiently(() => get(`${source}/deaths${query({ after })}`), stop);
+    const step = await patiently(() => get(`${source}/deaths${query({ after })}`, timeLimit()), stop);
     if (stop.aborted) return;
     for (const group of step.groups) {
       const before = groups.get(keyOf(group));
@@ -106,7 +106,7 @@ export async function countGroups(source, stop, report) {
 export async function pageOf(source, group, after, stop) {
   const found = [];
   while (after !== null && after < group.last && found.length < pageMessages && !stop.aborted) {
-    const page = await patiently(() => get(source + query({ ...filterOf(group), after, limit: pageMessages - found.length, truncate: 200 })), stop);
+    const page = await patiently(() => get(source + query({ ...filterOf(group), after, limit: pageMessages - found.length, truncate: 200 }), timeLimit()), stop);
     found.push(...page.messages);
     after = page.next;
   }
@@ -130,7 +130,7 @@ export const newJob = (action, group) => ({ action, group, after: group.first - 
 export async function runJob(source, job, stop, report) {
   /** @param {Partial<Job>} changes */
   const update = (changes) => report((job = { ...job, ...changes }));
-  const send = () => post(`${source}/${job.action}`, { filter: filterOf(job.group), after: job.after, through: job.group.last, limit: batchMessages });
+  const send = () => post(`${source}/${job.action}`, { filter: filterOf(job.group), after: job.after, through: job.group.last, limit: batchMessages }, timeLimit());
   update({ running: true, error: undefined });
   try {
     while (job.after !== null && !stop.aborted) {

@@ -1,8 +1,9 @@
 // Edits one dead letter and replays it. Only the fields that the user has changed are sent, so the others keep their types and bytes.
 import { html, useEffect, useRef, useState } from "../lib/html.js";
-import { get, post, query } from "../lib/api.js";
+import { get, post, query, timeLimit } from "../lib/api.js";
 import { isTemporary } from "../lib/deaths.js";
 import { bytes } from "../lib/format.js";
+import { resultReporter } from "./editresults.js";
 import { Section, Trouble } from "./small.js";
 
 /**
@@ -56,14 +57,14 @@ function editable(base64) {
   return crlf && (lf.includes("\r") || lf.replaceAll("\n", "\r\n") !== text) ? binary : { text: lf, encoding: "string", crlf };
 }
 
-/** @typedef {{source: string, number: number, target: string, done: (result: object) => void, cancel: () => void}} EditorProps */
+/** @typedef {{source: string, number: number, target: string, done: () => void, cancel: () => void}} EditorProps */
 
 /** @param {EditorProps} props */
 export function Editor(props) {
   const { source, number, cancel } = props;
   const [{ m, error }, set] = useState({});
   useEffect(() => {
-    get(source + query({ after: number - 1, limit: 1, truncate: maxPayloadBytes, encoding: "base64" })).then(
+    get(source + query({ after: number - 1, limit: 1, truncate: maxPayloadBytes, encoding: "base64" }), timeLimit()).then(
       ({ messages: [found] }) => set(found?.number === number ? { m: found } : { error: new Error("The message has left the queue.") }),
       (failure) => set({ error: failure }),
     );
@@ -100,11 +101,16 @@ function Form({ m, source, target, done }) {
   const submit = async (event) => {
     event.preventDefault();
     setState({ busy: true });
+    const report = resultReporter(source);
     try {
-      done({ number: m.number, ...(await post(`${source}/edit`, body())) });
+      const { queue, removed, reason } = await post(`${source}/edit`, body(), timeLimit());
+      report({ text: `The edited copy of message ${m.number} is in ${queue}, ${removed ? "and the original was removed" : "but " + reason}.`, ok: removed });
+      done();
     } catch (caught) {
       const failure = /** @type {Error} */ (caught);
-      setState({ error: isTemporary(failure) ? new Error(`The copy may or may not be in ${target}, so look there before you try again. ${failure.message}`) : failure });
+      const text = isTemporary(failure) ? `The copy may or may not be in ${target}, so look there before you try again. ${failure.message}` : failure.message;
+      if (form.current) setState({ error: new Error(text) });
+      else report({ text: `The edit of message ${m.number} ended with an error. ${text}`, ok: false }); // the form has been closed
     }
   };
   /** @param {Entry[]} list @param {number} i @param {Partial<Entry>} changes */

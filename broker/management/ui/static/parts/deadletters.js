@@ -9,6 +9,7 @@ import { session } from "../lib/session.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { Editor } from "./deadletteredit.js";
 import { ask, destroy } from "./dialog.js";
+import { EditResults, dropSuccesses } from "./editresults.js";
 import { whereabouts } from "./place.js";
 import { Badge, Command, Empty, Meter, Section, Trouble } from "./small.js";
 
@@ -59,7 +60,7 @@ function useTally(source, paused) {
       .catch((error) => stop.signal.aborted || update({ error, counting: false }));
     return () => stop.abort();
   }, [source, paused, round]);
-  return { ...state, recount: () => setRound(round + 1), stop: () => (current.current?.abort(), update({ counting: false })) };
+  return { ...state, recount: () => setRound((/** @type {number} */ was) => was + 1), stop: () => (current.current?.abort(), update({ counting: false })) };
 }
 
 /** @param {{vhost: string, name: string}} props */
@@ -72,8 +73,7 @@ function Workbench({ vhost, name }) {
   const running = Boolean(job?.running);
   const { tally, counting, error, recount, stop } = useTally(source, running);
   const [shownKey, show] = useState("");
-  const [edited, setEdited] = useState();
-  useEffect(() => setEdited(undefined), [running, shownKey]);
+  useEffect(() => () => dropSuccesses(source), [running, shownKey]);
   /** @type {Group[]} */
   const groups = tally?.groups ?? [];
   const shown = !counting && !running && groups.find((group) => keyOf(group) === shownKey);
@@ -113,8 +113,7 @@ function Workbench({ vhost, name }) {
   return html`<div class="workbench">
     ${job && html`<${Progress} job=${job} stop=${() => stopJob?.abort()} resume=${writable && job.action === "requeue" && (() => start(source, job))}
       dismiss=${() => (jobs.value = { ...jobs.value, [source]: undefined })} />`}
-    ${edited && html`<p class=${edited.removed ? "outcome" : "trouble warn"} role="status">
-      ${`The edited copy of message ${edited.number} is in ${edited.queue}, ${edited.removed ? "and the original was removed" : "but " + edited.reason}.`}</p>`}
+    <${EditResults} source=${source} />
     <${Section} title="Dead letters by reason and source"
       aside=${html`<button type="button" disabled=${running} onClick=${counting && !running ? stop : recount}>${counting && !running ? "Stop counting" : "Count again"}</button>`}>
       <${Trouble} error=${error} />
@@ -124,8 +123,7 @@ function Workbench({ vhost, name }) {
       </table>`}
       <p class="empty tally" role="status">${running ? "The messages are counted again when the action has ended." : describeTally(tally, counting)}</p>
     <//>
-    ${shown && html`<${GroupMessages} key=${shownKey} vhost=${vhost} name=${name} source=${source} group=${shown} writable=${writable}
-      replayed=${(/** @type {object} */ result) => (setEdited(result), recount())} />`}
+    ${shown && html`<${GroupMessages} key=${shownKey} vhost=${vhost} name=${name} source=${source} group=${shown} writable=${writable} replayed=${recount} />`}
   </div>`;
 }
 
@@ -153,11 +151,12 @@ function Progress({ job, stop, resume, dismiss }) {
   const gone = job.uncertain
     ? `A request was interrupted, so these were probably ${verb.toLowerCase()} without a response.`
     : "They were consumed, deleted or expired after the count.";
+  const unsure = `A request was interrupted, so some of these may have been ${verb.toLowerCase()}.`;
   const lines = [
     [verb, done, ""],
     ["Skipped", held, held > 0 && "They were unacknowledged, or already being moved."],
     ["Failed", failed, failed > 0 && `They stay in this queue. First error: ${job.reason}`],
-    ...(rest > 0 && !running ? [ended ? ["No longer here", rest, gone] : [job.uncertain ? "Remaining, at most" : "Remaining", rest, ""]] : []),
+    ...(rest > 0 && !running ? [ended ? ["No longer here", rest, gone] : job.uncertain ? ["Remaining, at most", rest, unsure] : ["Remaining", rest, ""]] : []),
   ];
   return html`<${Section} title=${`${noun} ${state}`} aside=${html`
     ${!running && !ended && resume && html`<button type="button" class="main" onClick=${resume}>Continue</button>`}
@@ -172,7 +171,7 @@ function Progress({ job, stop, resume, dismiss }) {
   <//>`;
 }
 
-/** @param {{vhost: string, name: string, source: string, group: Group, writable: boolean, replayed: (result: object) => void}} props */
+/** @param {{vhost: string, name: string, source: string, group: Group, writable: boolean, replayed: () => void}} props */
 function GroupMessages({ vhost, name, source, group, writable, replayed }) {
   const [starts, setStarts] = useState([group.first - 1]); // the cursors of the pages up to this one
   const [{ list, error }, setPage] = useState({});

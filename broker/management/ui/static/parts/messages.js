@@ -1,7 +1,7 @@
 // The messages of a queue, or those that an exchange delays, looked at without taking
 // any: nobody is disturbed, and nothing counts as delivered.
 import { html, useState } from "../lib/html.js";
-import { path, post, query } from "../lib/api.js";
+import { path, post, query, timeLimit } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { adjust, route } from "../lib/route.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
@@ -54,7 +54,7 @@ export function Messages({ q, vhost, name, reload }) {
     let left = numbers.length || (letters ? q.messages_dlx : delayed ? q.messages_delayed : q.messages) || mostAtOnce;
     let [dealt, stayed, reason, next] = [0, 0, "", 0];
     while (next !== null && left > 0 && !reason) {
-      const answer = await post(`${where}/${action}`, { ...these(), ...(all && { after: next, limit: Math.min(left, mostAtOnce) }), ...more });
+      const answer = await post(`${where}/${action}`, { ...these(), ...(all && { after: next, limit: Math.min(left, mostAtOnce) }), ...more }, timeLimit());
       dealt += answer.done;
       stayed += answer.failed + answer.held;
       left -= answer.done + answer.failed + answer.held;
