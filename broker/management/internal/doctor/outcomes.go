@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 type queueName struct{ vhost, name string }
@@ -109,13 +110,24 @@ const noTarget = "no_target"
 // MissingTarget is a queue whose dead-letter settings name something that does not exist.
 type MissingTarget struct {
 	VHost, Queue string
-	Target       string // such as `exchange "dlx"`
+	Target       string // such as `exchange "dlx"`; for the default exchange, such as `queue "failed"`
 }
+
+func (t *MissingTarget) remedy() string {
+	if strings.HasPrefix(t.Target, "queue ") {
+		return "Declare " + t.Target + ", or correct the dead-letter routing key."
+	}
+	return "Declare the dead-letter exchange and bind a queue to it, or correct the queue's policy."
+}
+
+// unroutedRemedy is for dead letters that were dropped although no missing target is known.
+const unroutedRemedy = "Bind a queue to the dead-letter exchange, or correct the queue's policy. " +
+	"The default exchange takes no bindings, and needs a dead-letter routing key that names a queue."
 
 // missingTargets reports the queues whose dead letters would be lost, or were lost, for lack of a target.
 func missingTargets(targets []MissingTarget, queues []Queue) (found []Finding) {
 	listed := make(map[[2]string]int)
-	add := func(q *Queue, evidence string) {
+	add := func(q *Queue, remedy, evidence string) {
 		key := [2]string{q.VHost, q.Name}
 		if i, ok := listed[key]; ok {
 			found[i].Evidence = append(found[i].Evidence, evidence)
@@ -123,14 +135,15 @@ func missingTargets(targets []MissingTarget, queues []Queue) (found []Finding) {
 		}
 		listed[key] = len(found)
 		found = append(found, q.finding("dead_letter_target_missing", "has no target for its dead letters",
-			"Declare the dead-letter exchange and bind a queue to it, or correct the queue's policy. warrenctl explain_route tests the route.", evidence))
+			remedy+" warrenctl explain_route tests the route.", evidence))
 	}
 	for _, t := range targets {
-		add(&Queue{VHost: t.VHost, Name: t.Queue}, "Its dead-letter "+t.Target+" does not exist.")
+		add(&Queue{VHost: t.VHost, Name: t.Queue}, t.remedy(), "Its dead-letter "+t.Target+" does not exist.")
 	}
 	for _, q := range queues {
 		if n := q.LostLetters[noTarget]; n > 0 {
-			add(&Queue{VHost: q.VHost, Name: q.Name}, fmt.Sprintf("In the last %d s, it dropped %s that reached no queue.", Window, count(n, "dead letter")))
+			add(&Queue{VHost: q.VHost, Name: q.Name}, unroutedRemedy,
+				fmt.Sprintf("In the last %d s, it dropped %s that reached no queue.", Window, count(n, "dead letter")))
 		}
 	}
 	return found

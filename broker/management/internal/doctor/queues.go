@@ -223,7 +223,7 @@ func (q *Queue) flowFindings(known consumers) (found []Finding) {
 	found = append(found, q.jobFindings(found, notDue, evidence)...)
 	if q.lettersStuck() {
 		found = append(found, q.finding("dead_letters_pending", "cannot pass on its dead letters",
-			"Check that the dead-letter exchange has a matching binding, and that the target queues have a leader and are not full.",
+			"Check that the dead-letter exchange routes them to a queue, and that the target queues have a leader and are not full.",
 			fmt.Sprintf("Pending dead letters: %d. Their number has not fallen for %d s.", now.DeadLetters, stalledFor)))
 		stall(stalledFor)
 	}
