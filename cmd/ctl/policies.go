@@ -170,7 +170,15 @@ func parameterCommands() []*command {
 }
 
 func listParameters(shape func(row)) *command {
-	return listing{path: at("parameters"), shape: shape, banner: bannerFunc("Listing runtime parameters for vhost %q ...", itsVHost),
+	fetch := func(c *call) (all []row, err error) {
+		// The API has no list of one virtual host's parameters, so another request finds out whether the virtual host exists.
+		if err := c.node.Get(c.ctx, control.Path("vhost-limits", c.vhost), new(any)); err != nil {
+			return nil, orMissing(err, noVHost(c.vhost))
+		}
+		err = c.node.Get(c.ctx, control.Path("parameters"), &all)
+		return all, err
+	}
+	return listing{fetch: fetch, shape: shape, banner: bannerFunc("Listing runtime parameters for vhost %q ...", itsVHost),
 		keep: func(c *call, r row) bool { return r["vhost"] == c.vhost }}.lists(command{
 		use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, tools: inBoth, short: "Lists the runtime parameters in a virtual host",
 		columns: columns("component name value"),
