@@ -129,29 +129,6 @@ func changeReplica(use string, of programs, method, path, short, banner string) 
 	return cmd
 }
 
-func transferLeadership() *command {
-	cmd := changeReplica("transfer_leadership [--vhost <vhost>] [--group] <queue> <node>", inQueues|inStreams, http.MethodPut,
-		"leader", "Moves a queue's leader to a node", "Transferring leadership of queue %s to node %s...")
-	cmd.long = "The node remains the preferred leader until the next `rebalance`, even if it leads more queues than other nodes. " + groupsShared +
-		" To move only one queue, use `move_queue`."
-	ofQueue, group := cmd.run, false
-	cmd.flags = func(f *pflag.FlagSet) {
-		f.BoolVar(&group, "group", false, "treat <queue> as a queue group ID instead of a queue name")
-	}
-	cmd.run = func(c *call, args []string) error {
-		if !group {
-			return ofQueue(c, args)
-		}
-		c.out.banner("Transferring leadership of group %s to node %s...", args[0], args[1])
-		err := c.node.Send(c.ctx, http.MethodPut, control.Path("warren", "groups", args[0], "leader"), map[string]string{"node": args[1]})
-		if isMissing(err) {
-			return &failure{code: exitData, text: fmt.Sprintf("Queue group '%s' was not found. cluster_status lists the queue groups.", args[0])}
-		}
-		return c.succeeded(err)
-	}
-	return cmd
-}
-
 // matching holds the flags that select queues.
 type matching struct{ vhosts, queues string }
 
