@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
 )
@@ -25,6 +26,7 @@ type Client struct {
 	session *core.Session
 	outcome chan error       // result of the publish in flight
 	memory  *inflight.Holder // see ChargeTo; may be nil
+	dryRun  bool             // publishes are routed, but not stored
 	gets    core.HeldGets
 	unacked []core.Fetched // indexed by tag-1; message contents are not kept
 }
@@ -201,6 +203,9 @@ func (c *Client) publish(p *core.Publication, amend func()) (routed bool, err er
 	if p.View, err = message.Parse(p.Message.Properties); err == nil {
 		err = c.session.Route(c.ctx, p)
 	}
+	if c.dryRun {
+		return c.endDryRun(p, err)
+	}
 	if err != nil {
 		c.client.CountRefusedPublish(err, 1)
 	}
@@ -225,4 +230,18 @@ func (c *Client) publish(p *core.Publication, amend func()) (routed bool, err er
 	case <-c.ctx.Done():
 		return false, c.explain(c.ctx.Err())
 	}
+}
+
+// endDryRun returns what a publish would return if its queues accepted the message. err is the result of routing it.
+func (c *Client) endDryRun(p *core.Publication, err error) (routed bool, _ error) {
+	switch {
+	case errors.Is(err, core.ErrNoLease) && c.ctx.Err() == nil:
+		return false, ErrRefused
+	case err != nil:
+		return false, c.explain(err)
+	case p.Returned():
+		return false, nil
+	}
+	dryrun.Unchecked(c.ctx, "whether the queues accept the messages; a queue can be full or have no leader")
+	return true, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -26,6 +27,7 @@ func New(broker *core.Broker) *Dialer { return &Dialer{broker} }
 // Canceling ctx cancels the client's operations.
 func (d *Dialer) Open(ctx context.Context, id *auth.Identity, from, vhost string) (*Client, error) {
 	c := &Client{outcome: make(chan error, 1), memory: inflight.HolderOf(ctx)} // for callers of the deprecated Holder.Context
+	c.dryRun = dryrun.Active(ctx)
 	c.client = d.broker.NewClient(conn{c}, core.Info{
 		Name: fmt.Sprintf("%s (direct)", from), Protocol: "Direct 0-9-1", ProtocolLabel: "amqp091", Internal: true, Peer: address(from), Local: address("direct"),
 	})

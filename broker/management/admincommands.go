@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // AdminCommand is an admin command for one node. Its value is the command's name in the audit log. A command's effect lasts until the node
@@ -48,6 +49,9 @@ func (s *nodeAPI) adminCommand(o AdminCommand, valued bool) api.Handler {
 			}
 			value = texts[0]
 			attrs = append(attrs, "value", value)
+		}
+		if dryrun.Active(r.Context()) {
+			return api.EndDryRun(w, r, "whether the node responds and accepts the command")
 		}
 		s.audit.Record(r, string(o), attrs...) // record first: the command may take effect even if no response arrives
 		refusal, err := s.sendAdminCommand(r.Context(), p["node"], o, value)
@@ -96,6 +100,9 @@ func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 		if err := s.checkNode(p); err != nil {
 			return err
 		}
+		if dryrun.Active(r.Context()) {
+			return api.EndDryRun(w, r, "whether the node responds and can change its maintenance mode")
+		}
 		s.audit.Record(r, what, "node", p["node"]) // record first: the operation is slow and may take effect despite an error
 		if err := s.nodes.Maintain(r.Context(), p["node"], drained); err != nil {
 			return api.Unavailable(err)
@@ -115,6 +122,9 @@ var (
 func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := s.checkNode(p); err != nil {
 		return err
+	}
+	if dryrun.Active(r.Context()) {
+		return api.EndDryRun(w, r, "whether the node is stopped, and whether a queue group needs it")
 	}
 	force := r.URL.Query().Get("force") == "true"
 	s.audit.Record(r, "node.forget", "node", p["node"], "force", force)
@@ -147,6 +157,9 @@ func (s *nodeAPI) checkNode(p api.Params) error {
 func (s *nodeAPI) resetStatistics(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := s.checkNode(p); err != nil {
 		return err
+	}
+	if dryrun.Active(r.Context()) {
+		return api.Done(w, false)
 	}
 	s.peers.Query(r.Context(), nodequery.Request{Kind: nodequery.ResetStats, Name: p["node"]})
 	s.audit.Record(r, "statistics.reset", "node", p["node"])

@@ -13,6 +13,8 @@
 // The OpenAPI document is generated from the routes. For each request, api.Gate checks the login, the tag, the virtual host and the input,
 // waits for the read barrier, and calls the handler. Handlers return errors instead of writing them.
 //
+// A dry run passes the same checks, and then runs the same handler on a Server that has stand-ins for the cluster; see dry_runs.go.
+//
 // # Locks
 //
 // targetScanner.mu and queueCensus.mu are taken before meta's state lock, and that lock before queueIndex.mu.
@@ -39,6 +41,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -100,6 +103,7 @@ func New(cfg Config) (*Server, error) {
 // ServeHTTP handles a request within Config.Timeout. Event streams, backups, restores and the standby link have no time limit. If a
 // list fails after its response has begun, ServeHTTP panics with http.ErrAbortHandler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	r = dryrun.Begin(w, r) // first, so that every context of the request derives from the marked one
 	if r.URL.Path == sse.Path || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == transfer.RestoreMessagesPath ||
 		strings.HasPrefix(r.URL.Path, standby.LinkPath) {
 		s.gate.ServeHTTP(w, r)

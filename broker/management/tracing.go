@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // Firehose tracks the virtual hosts for which tracing is enabled on this node.
@@ -38,6 +39,10 @@ func (s *vhostAPI) switchTracing(on bool) api.Handler {
 func (s *vhostAPI) setTracing(w http.ResponseWriter, r *http.Request, vhost, node string, on bool) error {
 	if s.firehose == nil {
 		return errNoFirehose
+	}
+	if dryrun.Active(r.Context()) {
+		dryrun.Unchecked(r.Context(), "whether the nodes respond")
+		return nil
 	}
 	what, silent := "vhost.tracing.off", s.nodes.Names()
 	if on {

@@ -23,8 +23,15 @@ import (
 	"github.com/warrenmq/warren/internal/optional/tunnel"
 )
 
-// wire creates each resource with its dependencies, and registers its routes.
+// wire registers the routes of all resources.
 func (s *Server) wire() error {
+	routes := s.assemble()
+	s.gate.DryRun = dryRunner{server: s, turn: make(chan struct{}, 1)}.handler
+	return s.gate.Register(routes)
+}
+
+// assemble creates each resource with its dependencies, and returns its routes.
+func (s *Server) assemble() []api.Route {
 	cfg := &s.cfg
 	defs := api.Catalog{Definitions: cfg.Definitions}
 	peers := nodequery.Client{Broadcast: cfg.Clients.AskAll, Logger: cfg.Logger}
@@ -72,7 +79,7 @@ func (s *Server) wire() error {
 		tokensOnly: cfg.Restrictions.Passwords, sessionTimeout: cfg.SessionTimeout, gate: s.gate,
 	}
 
-	return s.gate.Register(slices.Concat(
+	return slices.Concat(
 		s.audit.Routes(),
 		clients.routes(),
 		cfg.Streams.routes(clients, operations),
@@ -112,7 +119,7 @@ func (s *Server) wire() error {
 		s.stuck.routes(),
 		s.login.routes(),
 		(&documentAPI{version: cfg.Version, gate: s.gate}).routes(),
-	))
+	)
 }
 
 // policyRoutes returns the routes for both kinds of policies, their previews, and the settings that they can have.

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -350,6 +351,8 @@ func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 		return ErrNotFound
 	case d.Pause != topology.NotPaused:
 		return ErrNotRunnable
+	case dryrun.Active(ctx):
+		return nil
 	}
 	// A refused Restart is not an error. It means that the worker has not been assigned yet, so the worker is about to start anyway.
 	_, err := s.cfg.Store.Apply(ctx, []workerstate.Command{{Action: workerstate.Restart, Key: key}})

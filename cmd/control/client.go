@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -51,6 +52,9 @@ type Client struct {
 
 	// Dry, if set, enables dry-run mode. The client then passes mutating requests to Dry instead of sending them.
 	Dry func(method, path string)
+	// Unchecked, if set with Dry, makes the node check each mutating request without performing it. The client returns the node's
+	// response, which may be empty, and calls Unchecked for each check that the node has left out.
+	Unchecked func(what string)
 	// Warn, if set, receives the warnings that the node attaches to a response.
 	Warn func(text string)
 }
@@ -203,11 +207,15 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 		return nil, 0, &Refusal{Code: http.StatusNotFound,
 			Reason: "this command works only over the node's control socket; run it on the node's machine, without --url"}
 	}
-	if c.Dry != nil && method != http.MethodGet {
+	sent, dry := path, c.Dry != nil && method != http.MethodGet
+	if dry {
 		c.Dry(method, path)
-		return nil, http.StatusNoContent, nil
+		if c.Unchecked == nil {
+			return nil, http.StatusNoContent, nil
+		}
+		sent = dryrun.Path(path)
 	}
-	r, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
+	r, err := http.NewRequestWithContext(ctx, method, c.base+sent, body)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -231,9 +239,18 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 	if err != nil {
 		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
+	if dry && resp.StatusCode == http.StatusNotFound && resp.Header.Get(dryrun.Header) == "" {
+		c.Unchecked("whether the node accepts the request, because it runs an older release")
+		return nil, http.StatusNoContent, nil
+	}
 	c.passWarnings(resp)
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return nil, resp.StatusCode, refusalOf(path, resp, b)
+	}
+	if dry {
+		for _, what := range resp.Header.Values(dryrun.UncheckedHeader) {
+			c.Unchecked(what)
+		}
 	}
 	return b, resp.StatusCode, nil
 }

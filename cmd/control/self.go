@@ -65,7 +65,9 @@ type Credentials struct {
 
 // Authenticate checks credentials. If they are rejected, the error is a Refusal with the reason.
 func (c *Client) Authenticate(ctx context.Context, who Credentials) error {
-	return c.Post(ctx, Path("warren", "authenticate"), who, nil)
+	reader := *c
+	reader.Dry = nil // the request changes nothing
+	return reader.Post(ctx, Path("warren", "authenticate"), who, nil)
 }
 
 // Setting is one value from the node's startup configuration.

@@ -29,6 +29,10 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if reason := r.Header.Get("X-Reason"); reason != "" {
 		line += " because " + reason
 	}
+	if isDryRun(r) && f.answers[r.Method+" "+r.URL.EscapedPath()] == "" { // like an older release
+		http.NotFound(w, r)
+		return
+	}
 	f.asked = append(f.asked, line)
 	if r.URL.Path == "/self" {
 		_, _ = io.WriteString(w, `{"name":"n1","ready":true}`)

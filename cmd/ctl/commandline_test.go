@@ -91,7 +91,8 @@ func readOnlyNode(t *testing.T) http.HandlerFunc {
 		}
 		checks := r.URL.Path == "/api/standby/failback" || strings.HasSuffix(r.URL.Path, "/move")
 		previews := checks && json.NewDecoder(r.Body).Decode(&body) == nil && body.DryRun
-		if r.Method != http.MethodGet && !previews && !isPolicyPreview(r) {
+		reads := r.Method == http.MethodGet || r.URL.Path == "/api/warren/authenticate"
+		if !reads && !previews && !isPolicyPreview(r) && !isDryRun(r) {
 			t.Errorf("a dry run sent %s %s", r.Method, r.URL)
 		}
 		if r.URL.Query().Has("columns") {

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"os/signal"
@@ -131,7 +132,7 @@ func consumeQueue(c *call, queue string, r *readingFlags, allowAutoDelete bool) 
 	}
 	if c.dryRun {
 		c.node.Dry("basic.consume", "for queue '"+printable(queue)+"'")
-		return nil
+		return checkConnection(c, "whether the user may read the queue, and the queue accepts this consumer")
 	}
 	r.fromStream = q.Type == "stream"
 	ch, err := openChannel(c)
@@ -181,7 +182,10 @@ func tailExchange(c *call, exchange, key string, r *readingFlags) error {
 	}
 	if c.dryRun {
 		c.node.Dry("queue.declare", "for a tail of exchange '"+printable(exchange)+"'")
-		return nil
+		if err := c.node.Get(c.ctx, control.Path("exchanges", c.vhost, cmp.Or(exchange, "amq.default")), new(any)); err != nil {
+			return declareError(c, err)
+		}
+		return checkConnection(c, "whether the user may tail the exchange, and the exchange allows it")
 	}
 	ch, err := openChannel(c)
 	if err != nil {

@@ -34,7 +34,7 @@ func checkDelivery(c *call, address string) error {
 	}
 	at := uri.Address()
 	if c.dryRun {
-		_, err := fmt.Fprintf(c.out.stderr, "Dry run: would publish and consume a test message at %s\n", at)
+		_, err := fmt.Fprintf(c.out.stderr, "Dry run: would publish and consume a test message at %s\nDry run: not checked: whether that works\n", at)
 		return err
 	}
 	c.out.banner("Publishing and consuming a test message at %s ...", at)

@@ -44,11 +44,13 @@ A command refuses input that could make it act on something that you did not mea
 
 ## Dry runs
 
-With ´--dry-run´, a command prints the requests that would change something to standard error, and does not send them. This works with nodes of every version.
+With ´--dry-run´, a command changes nothing, and prints the requests that would change something to standard error. The node makes the checks of the real command,
+so the dry run fails if the command would. Each check that is left out gets a line that starts with ´Dry run: not checked:´, for example whether a queue is full.
+Nodes of release 0.4.0 and earlier leave out most checks. ´migrate´ lists the definitions and messages that it cannot move, but its dry run still succeeds.
+The messages that ´publish´ checks count toward a publish rate quota.
+
 Commands that delete, purge, move or reschedule messages, delete a queue or virtual host, or close many connections also count what they
 would affect, as in ´Would delete 3 messages´. In JSON output, the count is the field ´selected´, which is null if it is unknown.
-These dry runs fail if the command would, and so do those that set or clear a policy, and those of ´restore´, ´migrate´, ´remove_node´, ´move_queue´, ´rebalance´, ´switchover´, ´promote´ and ´failback´.
-They do not predict that a full queue refuses messages, or that a user may not delete an object. A dry run that only prints its request makes no checks.
 
 ## Exit codes
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/warrenmq/warren/cmd/control"
@@ -22,6 +21,7 @@ func previewsOperations(c *call) (bool, error) {
 
 // previewOnOlderNode counts the selected messages from their list, examining at most total.
 func previewOnOlderNode(c *call, what, queue string, s selection, total int) (sum operated, err error) {
+	c.node.Unchecked("whether the node accepts the request, because it runs an older release")
 	s.withoutPayloads = true
 	s.numbers = slices.Compact(slices.Sorted(slices.Values(s.numbers)))
 	err = browseMessages(c, queue, s, pageMessages, func(m row) bool {
@@ -46,55 +46,13 @@ func printPreview(c *call, what string, sum operated) error {
 	if sum.Failed > 0 {
 		return &failure{code: exitUnavailable, text: fmt.Sprintf("Would %s, but fail to %s %d: %s", text, what, sum.Failed, sum.Reason)}
 	}
+	if what != "delete" && sum.Done > 0 {
+		c.node.Unchecked("whether the queues accept the messages; a queue can be full or have no leader")
+	}
 	if sum.Held > 0 {
 		text += fmt.Sprintf(" and skip %d unacknowledged", sum.Held)
 	}
 	return c.wouldDo(text, row{"selected": sum.Done, "done": 0, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name of "unacknowledged"
-}
-
-// requireOpen returns the refusal that a standby or a fenced cluster would answer a change with.
-func requireOpen(c *call) error {
-	var overview struct {
-		Reason string `json:"closed_reason"`
-	}
-	if err := c.node.Get(c.ctx, control.Path("overview")+"?columns=closed_reason", &overview); err != nil {
-		return err
-	}
-	if overview.Reason != "" {
-		return &control.Refusal{Code: http.StatusConflict, Reason: overview.Reason}
-	}
-	return nil
-}
-
-// checkPurge makes the checks of a purge, for its dry run.
-func checkPurge(c *call, name string, q *queueCounts) error {
-	if err := requireOpen(c); err != nil {
-		return err
-	}
-	if _, err := fetchMessages(c, name, &selection{}, 0, 0); err != nil { // listing needs the same permission
-		return err
-	}
-	if q.Type == "stream" {
-		return &control.Refusal{Code: http.StatusBadRequest, Reason: "a stream cannot be purged; delete it, or limit it with max-age or max-length-bytes"}
-	}
-	return nil
-}
-
-// checkVHostDeletion makes the checks of delete_vhost, for its dry run.
-func checkVHostDeletion(c *call, name string) error {
-	if err := requireOpen(c); err != nil {
-		return err
-	}
-	var v struct {
-		Protected bool `json:"protected_from_deletion"`
-	}
-	if err := c.node.Get(c.ctx, control.Path("vhosts", name), &v); err != nil {
-		return orMissing(err, noVHost(name))
-	}
-	if v.Protected {
-		return &control.Refusal{Code: http.StatusPreconditionFailed, Reason: fmt.Sprintf("Refusing to delete virtual host '%s' because it is protected from deletion", name)}
-	}
-	return nil
 }
 
 // alsoDeleted describes the messages that are deleted with a queue's contents, but that its count of messages leaves out.

@@ -1,15 +1,24 @@
 package ctl
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// testdata/script/dry_runs.txt compares dry runs with their commands on a real node. This test has the states that need a fake one.
+func isDryRun(r *http.Request) bool {
+	return strings.HasPrefix(r.URL.Path, "/api/warren/dry-run/") || strings.HasPrefix(r.URL.Path, "/dry-run/")
+}
+
+// dry_runs_node_test.go and testdata/script/dry_runs.txt compare dry runs with their commands on real nodes.
+// This test has the states that need a fake one.
 func TestDryRunsPromiseOnlyWhatTheCommandWouldDo(t *testing.T) {
-	const overview, queue = "GET /api/overview", "GET /api/queues/%2F/q"
-	closed := map[string]string{overview: `{"closed_reason":"this cluster is a standby"}`, queue: `{"messages":1,"messages_ready":1}`}
+	const queue, dry, refusal = "GET /api/queues/%2F/q", "DELETE /api/warren/dry-run/", `409 {"reason":"this cluster is a standby"}`
+	closed := map[string]string{
+		queue: `{"messages":1,"messages_ready":1}`, dry + "queues/%2F/q/contents": refusal, dry + "queues/%2F/q": refusal, dry + "vhosts/v": refusal,
+		dry + "warren/super-streams/%2F/s": refusal, dry + "queues/%2F/q/scheduled/number/1": refusal,
+	}
 	older := map[string]string{ // has no dry_run in its API
 		queue:                                   `{"messages":2}`,
 		"GET /api/warren/queues/%2F/q/messages": `{"messages":[{"number":1,"properties":[]},{"number":2,"properties":{"headers":{"x-death":[{}]}}}]}`,
@@ -25,9 +34,10 @@ func TestDryRunsPromiseOnlyWhatTheCommandWouldDo(t *testing.T) {
 		{"delete_vhost v", closed, true, "is a standby"},
 		{"delete_super_stream s", closed, true, "is a standby"},
 		{"cancel_scheduled q --number 1", closed, true, "is a standby"},
-		{"delete_queue q --if-empty", map[string]string{overview: "{}", queue: `{"messages":0,"messages_ready":0,"messages_dlx":1}`}, true, "not empty"},
-		{"delete_queue q --if-empty", map[string]string{overview: "{}", queue: `{"messages":0,"messages_ready":0,"messages_scheduled":1}`}, true, "not empty"},
-		{"delete_queue q --if-unused", map[string]string{overview: "{}", queue: "{}"}, true, "cannot be checked"},
+		{"purge_queue q", older, false, "not checked: whether the node accepts the request, because it runs an older release"},
+		{"publish q a --count 2", older, false, "because it runs an older release"},
+		{"publish q a", older, false, "because it runs an older release"},
+		{"add_vhost v", older, false, "because it runs an older release"},
 		{"requeue_messages q", older, true, "Would requeue 1 message, but fail to requeue 1"},
 		{"delete_messages q", older, false, "Would delete 2 messages"},
 		{"delete_messages q --through 1", older, true, "older release"},
@@ -38,7 +48,7 @@ func TestDryRunsPromiseOnlyWhatTheCommandWouldDo(t *testing.T) {
 	} {
 		f := &fake{answers: c.answers}
 		r := run(t, f.serve(t), strings.Fields(c.args+" --dry-run")...)
-		changed := slices.ContainsFunc(f.asked, func(line string) bool { return !strings.HasPrefix(line, "GET ") })
+		changed := slices.ContainsFunc(f.asked, func(line string) bool { return !strings.HasPrefix(line, "GET ") && !strings.HasPrefix(line, dry) })
 		if (r.code != 0) != c.fails || changed || !strings.Contains(r.out+r.err, c.output) {
 			t.Errorf("%s: %+v after %q, want %q", c.args, r, f.asked, c.output)
 		}

@@ -44,7 +44,7 @@ func failback(c *call, request standby.FailbackRequest, yes bool) error {
 	if preview.Status.Role == roleStandby {
 		return printFailback(c, preview, "This cluster is already the standby of "+peerOf(preview.Status)+". Nothing was changed.")
 	}
-	warn, plan := c.out.distinctWarnings(), "Would bring "+describeFailback(preview)+", and then replace this cluster's data with a new copy."
+	warn, plan := distinct(c.out.warn), "Would bring "+describeFailback(preview)+", and then replace this cluster's data with a new copy."
 	for _, text := range preview.Warnings {
 		warn(text)
 	}

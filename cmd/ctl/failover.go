@@ -75,7 +75,7 @@ func switchover(c *call, force, yes bool) error {
 	if err != nil {
 		return err
 	}
-	warn := c.out.distinctWarnings()
+	warn := distinct(c.out.warn)
 	if err := confirmSwitchover(c, warn, yes); err != nil {
 		return err
 	}

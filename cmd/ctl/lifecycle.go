@@ -53,7 +53,7 @@ func lifecycleCommands() []*command {
 				if wait {
 					c.out.banner("Waiting for PID %d to terminate", self.PID)
 				}
-				if err := stopNode(c, wait); err != nil || !wait {
+				if err := stopNode(c, wait); err != nil || !wait || c.dryRun {
 					return reportStopped(c, err)
 				}
 				return c.out.print(fmt.Sprintf("RabbitMQ node %s running at PID %d successfully shut down", self.Name, self.PID),

@@ -179,10 +179,12 @@ func reinitialize(c *call, path string, order control.ResetRequest) error {
 	}
 	var needless string
 	switch err := c.node.Post(c.ctx, path, order, &needless); {
-	case err != nil || c.dryRun:
+	case err != nil:
 		return reinitializeError(c, err)
 	case needless != "":
 		return c.out.message(needless)
+	case c.dryRun:
+		return nil
 	}
 	return c.succeeded(c.until(func() (bool, error) {
 		now, err := c.node.Status(c.ctx)

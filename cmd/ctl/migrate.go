@@ -127,6 +127,9 @@ func runMigration(c *call, o *migrateOptions) error {
 		return err
 	}
 	m, err := migrate.Prepare(c.ctx, o.Config)
+	if err == nil && c.dryRun {
+		err = m.Check(c.ctx, c.node.Unchecked)
+	}
 	if err != nil {
 		return migrationFailure(c, err, "Nothing was changed.")
 	}

@@ -46,12 +46,12 @@ func (p *printer) note(format string, args ...any) {
 // warn writes a warning to standard error, even with --quiet.
 func (p *printer) warn(text string) { fmt.Fprintln(p.stderr, "Warning:", printable(text)) }
 
-// distinctWarnings returns a function like warn that prints each text once. A command may send many requests that get the same warning.
-func (p *printer) distinctWarnings() func(text string) {
+// distinct returns a function that passes each text to show once. A command may send many requests that get the same warning.
+func distinct(show func(text string)) func(text string) {
 	var printed sync.Map
 	return func(text string) {
 		if _, repeated := printed.LoadOrStore(text, true); !repeated {
-			p.warn(text)
+			show(text)
 		}
 	}
 }

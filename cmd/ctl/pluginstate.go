@@ -98,6 +98,7 @@ func (s *pluginState) change(change plugins.Change) (before, after plugins.Statu
 			text: "Plugins cannot be enabled or disabled over the HTTP API. Run this command on the node's machine, without --url or WARREN_URL."}
 	case s.call.dryRun:
 		fmt.Fprintln(s.call.out.stderr, "Dry run: would change the plugins of the node at", s.node.Place())
+		fmt.Fprintln(s.call.out.stderr, "Dry run: not checked: whether the node can store and apply the change")
 		return before, before, nil
 	case s.running:
 		err = s.node.Post(s.call.ctx, "/plugins", change, &after)

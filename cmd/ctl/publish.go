@@ -145,13 +145,17 @@ func (p *publishFlags) publishOverHTTP(c *call, key, payload string) error {
 	if !utf8.ValidString(payload) { // a JSON string cannot carry invalid UTF-8
 		payload, encoding = base64.StdEncoding.EncodeToString([]byte(payload)), "base64"
 	}
-	var response struct{ Routed bool }
+	var response struct{ Routed *bool } // nil after a dry run on a node that has none
 	err = c.node.Post(ctx, control.Path("exchanges", c.vhost, p.exchange, "publish"),
 		map[string]any{"routing_key": key, "payload": payload, "payload_encoding": encoding, "properties": given}, &response)
-	if err != nil || c.dryRun {
+	switch routed := response.Routed; {
+	case err != nil:
 		return declareError(c, err)
-	}
-	if !response.Routed {
+	case c.dryRun && routed != nil && !*routed:
+		return &failure{code: exitUnavailable, text: wouldNotBeRouted}
+	case c.dryRun:
+		return nil
+	case routed == nil || !*routed:
 		return &failure{code: exitUnavailable, text: notRouted}
 	}
 	return c.out.message("Message published")
@@ -162,7 +166,7 @@ const notRouted = "Message published but NOT routed"
 // publishAll publishes the messages from next over AMQP.
 func (p *publishFlags) publishAll(c *call, next func() (relay.Input, error)) error {
 	if c.dryRun {
-		return p.preview(c, next)
+		return previewPublish(c, next, p.count)
 	}
 	ch, err := openChannel(c)
 	if err != nil {
@@ -226,21 +230,6 @@ func describeTally(t relay.Tally) string {
 		text += ".\nLines that may have been published: " + t.UnconfirmedLines.String()
 	}
 	return text + "."
-}
-
-// preview checks the input without publishing it.
-func (p *publishFlags) preview(c *call, next func() (relay.Input, error)) error {
-	for total := uint64(0); c.ctx.Err() == nil; total += uint64(p.count) {
-		_, err := next()
-		if err == io.EOF {
-			_, err = fmt.Fprintf(c.out.stderr, "Dry run: would publish %s\n", messageCount(total))
-			return err
-		}
-		if err != nil {
-			return &failure{code: exitData, text: "Invalid input: " + err.Error()}
-		}
-	}
-	return c.ctx.Err()
 }
 
 // warnWhileBlocked prints a warning whenever the broker blocks the connection. It returns when the connection ends.

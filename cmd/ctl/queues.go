@@ -118,7 +118,7 @@ func deleteQueue(c *call, name string, ifEmpty, ifUnused, force bool) error {
 		return err
 	}
 	if c.dryRun {
-		return previewQueueDeletion(c, name, ifEmpty, ifUnused)
+		return previewQueueDeletion(c, name)
 	}
 	return c.out.message(fmt.Sprintf("Queue was successfully deleted with %d ready messages", queue.Messages))
 }
@@ -132,14 +132,11 @@ func reportedMessages(n *uint64) string {
 }
 
 type queueCounts struct {
-	VHost     string
-	Messages  *uint64
-	Ready     *uint64 `json:"messages_ready"`
-	Consumers int
-
-	Type        string
-	Scheduled   uint64 `json:"messages_scheduled"`
-	DeadLetters uint64 `json:"messages_dlx"`
+	VHost       string
+	Messages    *uint64
+	Ready       *uint64 `json:"messages_ready"`
+	Scheduled   uint64  `json:"messages_scheduled"`
+	DeadLetters uint64  `json:"messages_dlx"`
 }
 
 func previewPurge(c *call, name string) error {
@@ -147,26 +144,13 @@ func previewPurge(c *call, name string) error {
 	if err := c.node.Get(c.ctx, control.Path("queues", c.vhost, name), &q); err != nil {
 		return orMissing(err, noObject())
 	}
-	if err := checkPurge(c, name, &q); err != nil {
-		return err
-	}
 	return c.wouldDo("purge "+reportedMessages(q.Ready)+alsoDeleted(q.Scheduled, 0), row{"selected": q.Ready, "scheduled": q.Scheduled})
 }
 
-func previewQueueDeletion(c *call, name string, ifEmpty, ifUnused bool) error {
-	if err := requireOpen(c); err != nil {
-		return err
-	}
+func previewQueueDeletion(c *call, name string) error {
 	var q queueCounts
-	switch err := c.node.Get(c.ctx, control.Path("queues", c.vhost, name), &q); {
-	case err != nil:
+	if err := c.node.Get(c.ctx, control.Path("queues", c.vhost, name), &q); err != nil {
 		return err
-	case ifUnused && q.Consumers > 0:
-		return &failure{code: exitUsage, text: "The queue is in use"}
-	case (ifEmpty || ifUnused) && q.Ready == nil:
-		return &failure{code: exitUsage, text: "The queue's leader did not respond, so the condition cannot be checked. Try again later"}
-	case ifEmpty && (*q.Ready > 0 || q.Scheduled > 0 || q.DeadLetters > 0):
-		return &failure{code: exitUsage, text: "The queue is not empty"}
 	}
 	return c.wouldDo("delete the queue and "+reportedMessages(q.Messages)+alsoDeleted(q.Scheduled, q.DeadLetters),
 		row{"selected": q.Messages, "scheduled": q.Scheduled, "pending_dead_letters": q.DeadLetters})

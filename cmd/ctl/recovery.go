@@ -112,7 +112,7 @@ func recoveryCommands() []*command {
 				return err
 			}
 			c.out.warn(standaloneRetainedWarning)
-			return c.out.result("Node %s is stopping. Start it again to run it as a single-node cluster.", name)
+			return c.finished(nil, "Node %s is stopping. Start it again to run it as a single-node cluster.", name)
 		},
 	}}
 }

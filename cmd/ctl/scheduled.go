@@ -201,9 +201,6 @@ func changeScheduled(c *call, t *scheduleTarget, name, method string, body any, 
 }
 
 func previewScheduleChange(c *call, t *scheduleTarget, name, what string) error {
-	if err := requireOpen(c); err != nil {
-		return err
-	}
 	var selected uint64
 	_, err := eachScheduled(c, t, name, math.MaxInt, func(m row) {
 		if (t.number == 0 && m["message_id"] == t.messageID) || m["number"] == float64(t.number) {

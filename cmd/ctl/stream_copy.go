@@ -19,6 +19,9 @@ func finishStreamCopy() *command {
 			if err := c.node.Post(c.ctx, control.Path("warren", "restore", "finish-copy"), request, &report); err != nil {
 				return err
 			}
+			if c.dryRun && isMissing(c.node.Get(c.ctx, control.Path("queues", c.vhost, args[0])+"?columns=name", new(any))) {
+				report.Queues = []restore.Status{{State: restore.Missing}}
+			}
 			for _, q := range report.Queues {
 				switch q.State {
 				case restore.Missing:

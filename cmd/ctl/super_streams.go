@@ -90,9 +90,6 @@ func superStreamPartitions(c *call, name string) ([]string, error) {
 }
 
 func previewSuperStreamDeletion(c *call, name string) error {
-	if err := requireOpen(c); err != nil {
-		return err
-	}
 	partitions, err := superStreamPartitions(c, name)
 	if err != nil {
 		return err

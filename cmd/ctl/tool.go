@@ -133,9 +133,10 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 		if run.node.Client, err = t.find(); err != nil {
 			return err
 		}
-		run.node.Warn = run.out.distinctWarnings()
+		run.node.Warn = distinct(run.out.warn)
 		if t.dryRun {
 			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Dry run: would send %s %s\n", method, path) }
+			run.node.Unchecked = distinct(func(what string) { fmt.Fprintln(t.Err, "Dry run: not checked:", printable(what)) })
 		}
 	}
 	if err == nil && c.section == healthChecks && !c.offline && !c.whileStarting {

@@ -42,6 +42,16 @@ func openChannel(c *call) (*amqpclient.Channel, error) {
 	return ch, nil
 }
 
+// checkConnection is the dry run of a command that consumes over AMQP. The text names the checks that need a real consumer.
+func checkConnection(c *call, unchecked string) error {
+	ch, err := openChannel(c)
+	if err != nil {
+		return err
+	}
+	c.node.Unchecked(unchecked)
+	return ch.Conn().Close()
+}
+
 // relayFailure maps an error of an AMQP command to an exit code and a message.
 func relayFailure(c *call, err error) *failure {
 	if closed, ok := errors.AsType[*amqpclient.Error](err); ok {

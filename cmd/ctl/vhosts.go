@@ -137,9 +137,6 @@ func changeVHost(c *call, name string, change map[string]any) error {
 }
 
 func previewVHostDeletion(c *call, name string) error {
-	if err := checkVHostDeletion(c, name); err != nil {
-		return err
-	}
 	var found []queueCounts
 	if err := c.node.Get(c.ctx, control.Path("queues", name)+"?columns=vhost,messages,messages_scheduled,messages_dlx", &found); err != nil {
 		return orMissing(err, noVHost(name))
@@ -183,8 +180,5 @@ func setTracing(c *call, method, verb, state string) error {
 		path += "?node=" + url.QueryEscape(name)
 	}
 	c.out.banner("%s tracing for vhost %q ...", verb, c.vhost)
-	if err := c.node.Send(c.ctx, method, path, nil); err != nil {
-		return orMissing(err, noVHost(c.vhost))
-	}
-	return c.out.result("Trace %s for vhost %s", state, c.vhost)
+	return c.finished(orMissing(c.node.Send(c.ctx, method, path, nil), noVHost(c.vhost)), "Trace %s for vhost %s", state, c.vhost)
 }

@@ -134,20 +134,28 @@ func (b *broker) wouldLockOut(e spec.Object) bool {
 	return reason != "" || !u.CheckPassword(b.Password) || !slices.Contains(u.Tags, "administrator")
 }
 
-// importDefinitions imports the definitions into Warren. Shovels and federation upstreams are imported in the paused
-// state, because they are still running at the source.
 func (m *Migration) importDefinitions(ctx context.Context, result *Result) error {
+	failed, err := m.uploadDefinitions(ctx)
+	if err != nil {
+		return err
+	}
+	result.NotImported = append(result.NotImported, failed...)
+	m.header.Imported = true
+	return m.state.saveHeader(m.header)
+}
+
+// uploadDefinitions sends the definitions to Warren, and returns those that it refuses. Shovels and federation upstreams are imported in
+// the paused state, because they are still running at the source.
+func (m *Migration) uploadDefinitions(ctx context.Context) ([]definitions.ImportNote, error) {
 	response, err := m.target.API.Upload(ctx, control.Path("definitions")+"?links=paused", m.file)
 	if refusal, refused := errors.AsType[*control.Refusal](err); refused {
 		response = refusal.Body
 	}
 	var report definitions.ImportReport
 	if err != nil && (json.Unmarshal(response, &report) != nil || report.FailedCount == 0) {
-		return fmt.Errorf("cannot import the definitions: %w", err)
+		return nil, fmt.Errorf("cannot import the definitions: %w", err)
 	}
-	result.NotImported = append(result.NotImported, report.Failed...)
-	m.header.Imported = true
-	return m.state.saveHeader(m.header)
+	return report.Failed, nil
 }
 
 // simulation is an in-memory stand-in for a cluster's definitions. The real import code runs against it without changing any broker. This

@@ -104,7 +104,7 @@ func (b *builder) newImporter() *provision.Importer {
 		},
 		VHosts: &provision.VHosts{
 			Definitions: b.definitions, Meta: b.cluster.Meta, QueueType: b.cfg.First.QueueType, Hashing: b.cfg.Auth.Passwords.Hashing,
-			Commands: b.cfg.NewVHosts.commands, Users: b.cfg.NewVHosts.users,
+			Commands: b.cfg.NewVHosts.commands, Users: b.cfg.NewVHosts.users, Limits: b.cfg.ClusterLimits,
 			Audit: func(made management.Provisioned) { b.management.Configured(made) },
 		},
 	}

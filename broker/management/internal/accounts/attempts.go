@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // Attempts serves the counters of login attempts.
@@ -89,6 +90,12 @@ func (s *Attempts) listAttempts(kind nodequery.Kind) api.Handler {
 
 // resetAttempts resets a node's counters, both by protocol and by source.
 func (s *Attempts) resetAttempts(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if dryrun.Active(r.Context()) {
+		if !slices.Contains(s.Nodes.Names(), p["node"]) {
+			return api.ErrMissing
+		}
+		return api.EndDryRun(w, r, "whether the node responds")
+	}
 	for _, a := range s.Peers.Query(r.Context(), nodequery.Request{Kind: nodequery.ResetAttempts, Name: p["node"]}) {
 		if a.Node == p["node"] {
 			s.Audit.Record(r, "attempts.reset", "node", p["node"])

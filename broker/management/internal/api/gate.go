@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/unresponsive"
 )
@@ -31,9 +32,11 @@ type Gate struct {
 	Admission      *admission.Window
 	Memory         Memory
 	Closed         func() (reason string, localUsers []string) // see checkOpen; may be nil
+	DryRun         func(*Endpoint) Handler                     // returns the handler for an endpoint's dry runs; if nil, there are none
 	Logger         *slog.Logger
 
 	router   router
+	dryRuns  router // has the same routes, with the handlers from DryRun
 	served   []Endpoint
 	refusals auth.Refusals
 	creating creations
@@ -49,10 +52,18 @@ func (s *Gate) Register(routes []Route) error {
 				return err
 			}
 			s.served = append(s.served, e)
-			s.router.handle(method, pattern, func(w http.ResponseWriter, r *http.Request, p Params) error { return s.serve(&e, w, r, p) })
+			s.add(&s.router, e)
+			if dry := e; s.DryRun != nil {
+				dry.Handler = s.DryRun(&e)
+				s.add(&s.dryRuns, dry)
+			}
 		}
 	}
 	return nil
+}
+
+func (s *Gate) add(to *router, e Endpoint) {
+	to.handle(e.Method, e.Pattern, func(w http.ResponseWriter, r *http.Request, p Params) error { return s.serve(&e, w, r, p) })
 }
 
 // Endpoints returns the registered endpoints.
@@ -67,7 +78,11 @@ func (s *Gate) AllowedMethods(r *http.Request) string {
 }
 
 func (s *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if err := s.router.serve(w, r); err != nil {
+	routes := &s.router
+	if dryrun.Active(r.Context()) {
+		routes = &s.dryRuns
+	}
+	if err := routes.serve(w, r); err != nil {
 		s.fail(w, err)
 	}
 }

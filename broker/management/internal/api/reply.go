@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -55,6 +56,12 @@ func Done(w http.ResponseWriter, created bool) error {
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// EndDryRun responds to a dry run that has passed its checks so far. The text names the checks that only the real request can make.
+func EndDryRun(w http.ResponseWriter, r *http.Request, unchecked string) error {
+	dryrun.Unchecked(r.Context(), unchecked)
+	return Done(w, false)
 }
 
 // Reply responds with 200 and a JSON body. Like Done, it always returns nil, so handlers can write "return Reply(...)".

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // API serves retained messages and MQTT sessions.
@@ -164,13 +165,21 @@ func (s *API) getRetained(w http.ResponseWriter, r *http.Request, p api.Params) 
 	if err := s.checkTopic(r, p, auth.Read); err != nil {
 		return err
 	}
+	m, err := s.findRetained(r, p)
+	if err != nil {
+		return err
+	}
+	return api.ReplyOne(w, r, showRetained(p["vhost"], m, len(m.Payload)))
+}
+
+func (s *API) findRetained(r *http.Request, p api.Params) (*mqttstate.Retained, error) {
 	for m, err := range mqttstate.AllRetained(r.Context(), s.Store, p["vhost"], p["topic"], s.Now) {
 		if err != nil {
-			return api.Unavailable(err)
+			return nil, api.Unavailable(err)
 		}
-		return api.ReplyOne(w, r, showRetained(p["vhost"], m, len(m.Payload)))
+		return new(*m), nil
 	}
-	return api.ErrMissing
+	return nil, api.ErrMissing
 }
 
 func showRetained(vhost string, m *mqttstate.Retained, payloadBytes int) retainedJSON {
@@ -192,6 +201,12 @@ func showRetained(vhost string, m *mqttstate.Retained, payloadBytes int) retaine
 func (s *API) deleteRetained(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := s.checkTopic(r, p, auth.Write); err != nil {
 		return err
+	}
+	if dryrun.Active(r.Context()) {
+		if _, err := s.findRetained(r, p); err != nil {
+			return err
+		}
+		return api.Done(w, false)
 	}
 	if err := s.remove(r, mqttstate.Retain{VHost: p["vhost"], Message: mqttstate.Message{Topic: p["topic"]}}); err != nil {
 		return err
@@ -264,6 +279,9 @@ func (s *API) deleteMQTTSession(w http.ResponseWriter, r *http.Request, p api.Pa
 	s.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) })
 	if !exists {
 		return api.ErrMissing
+	}
+	if dryrun.Active(r.Context()) {
+		return api.Done(w, false)
 	}
 	if err := s.remove(r, mqttstate.Remove{Key: key}); err != nil {
 		return err

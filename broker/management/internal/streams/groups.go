@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // Groups serves the groups of single active consumers.
@@ -119,6 +120,9 @@ func (s *Groups) activate(w http.ResponseWriter, r *http.Request, p api.Params) 
 	q, err := findStream(s.Defs, p)
 	if err != nil {
 		return err
+	}
+	if dryrun.Active(r.Context()) {
+		return api.EndDryRun(w, r, "whether the consumer group exists")
 	}
 	err = s.Groups.Activate(r.Context(), q.ID, p["name"])
 	return s.Audit.Finish(w, r, leaderError(err), false, "stream.group.activate", "vhost", q.VHost, "queue", q.Name, "name", p["name"])

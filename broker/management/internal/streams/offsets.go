@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -173,6 +174,9 @@ func (s *Offsets) set(w http.ResponseWriter, r *http.Request, p api.Params) erro
 	if last := int64(bounds.Next) - 2; offset > max(last, 0) { // 0 is always accepted, because RabbitMQ's reset_offset stores it
 		return api.BadRequest(fmt.Sprintf("offset %d is after the stream's last offset, %d, so the consumer would skip future messages", offset, last))
 	}
+	if dryrun.Active(r.Context()) {
+		return api.Done(w, false)
+	}
 	stored := make(chan error, 1)
 	s.Tracking.StoreOffset(q.ID, p["name"], uint64(offset), func(err error) { stored <- err })
 	select {
@@ -195,6 +199,9 @@ func (s *Offsets) delete(w http.ResponseWriter, r *http.Request, p api.Params) e
 	}
 	if !exists {
 		return errNoOffset
+	}
+	if dryrun.Active(r.Context()) {
+		return api.Done(w, false)
 	}
 	_, err = s.Tracking.DeleteOffset(r.Context(), q.ID, p["name"]) // a retry finds no offset if the first attempt has deleted it
 	return s.Audit.Finish(w, r, leaderError(err), false, "stream.offset.deleted", "vhost", q.VHost, "queue", q.Name, "name", p["name"])

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/health"
 )
 
@@ -40,7 +41,8 @@ func (s *Unavailable) serve(w http.ResponseWriter, r *http.Request, p api.Params
 	if q.Group == 0 { // a transient queue has neither log entries nor segment files
 		return api.Reply(w, []health.UnavailableFile{})
 	}
-	confirm := r.Method == http.MethodPost
+	dryrun.Unchecked(r.Context(), "whether the leader agrees to give up the messages")
+	confirm := r.Method == http.MethodPost && !dryrun.Active(r.Context())
 	files, err := s.GiveUp(api.LiftLimits(w, r), q.Group, q.ID, confirm) // the leader reads every corrupt copy once more
 	if err != nil {
 		if confirm { // the leader may have committed the loss before the request failed

@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/health"
 	"github.com/warrenmq/warren/cmd/node/internal/operator"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
@@ -85,6 +86,7 @@ func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	s.addQueries(mux)
 	s.addCommands(mux)
+	mux.Handle("POST /dry-run/", s.dryRuns())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := s.cfg.Health.Started(); err != nil && !s.joined.Load() && needsCluster(r.URL.Path) {
 			http.Error(httpcode.Writer(w), err.Error(), http.StatusServiceUnavailable)
@@ -181,7 +183,7 @@ func (s *Server) resetHandler(do func(context.Context, control.ResetRequest) (no
 			return
 		}
 		notNeeded, err := do(r.Context(), command)
-		if err == nil && notNeeded == "" {
+		if err == nil && notNeeded == "" && !dryrun.Active(r.Context()) {
 			s.end(w) // resetMu stays locked, so that later commands are refused
 			return
 		}

@@ -3,6 +3,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/optional/simulator"
 )
 
 // User is a default user with its permissions in one virtual host.
@@ -34,6 +36,7 @@ func (u User) Account(hashing string) auth.User {
 type VHosts struct {
 	*cluster.Definitions
 	Meta      *meta.Meta
+	Limits    topology.Limits // as configured in Meta
 	QueueType string
 	Hashing   string
 	Commands  func(vhost string) []topology.Command // returns the commands that set the default limits and policies
@@ -47,15 +50,37 @@ func (v *VHosts) Apply(ctx context.Context, c topology.Command) (topology.Result
 	if !ok {
 		return v.Definitions.Apply(ctx, c)
 	}
-	if declare.VHost.DefaultQueueType == "" {
-		declare.VHost.DefaultQueueType = v.QueueType
-	}
-	r, err := v.Definitions.Apply(ctx, declare)
+	r, err := v.Definitions.Apply(ctx, v.withQueueType(declare))
 	if err != nil || !r.Created {
 		return r, err
 	}
 	if err := v.applyDefaults(ctx, declare.VHost.Name); err != nil {
 		return r, fmt.Errorf("virtual host %s was created, but some of its default limits, policies or users could not be applied: %w", declare.VHost.Name, err)
+	}
+	return r, nil
+}
+
+func (v *VHosts) withQueueType(c topology.DeclareVHost) topology.DeclareVHost {
+	c.VHost.DefaultQueueType = cmp.Or(c.VHost.DefaultQueueType, v.QueueType)
+	return c
+}
+
+var _ simulator.Simulator = (*VHosts)(nil)
+
+// Simulate implements simulator.Simulator.
+func (v *VHosts) Simulate(t *topology.Topology, c topology.Command) (topology.Result, error) {
+	declare, ok := c.(topology.DeclareVHost)
+	if !ok {
+		return t.Apply(v.Limits.Attach(c))
+	}
+	r, err := t.Apply(v.Limits.Attach(v.withQueueType(declare)))
+	if err != nil || !r.Created {
+		return r, err
+	}
+	for _, c := range v.Commands(declare.VHost.Name) {
+		if _, err := t.Apply(c); err != nil {
+			return r, fmt.Errorf("a default limit or policy cannot be applied to virtual host %s: %w", declare.VHost.Name, err)
+		}
 	}
 	return r, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/retained"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // Errors for refusing a reset or join command.
@@ -77,7 +78,7 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 	case !cutOff && !r.cfg.Serving():
 		return "", ErrBusy
 	case r.alone() && force:
-		return "", r.Schedule(datadir.Plan{Alone: true}, false)
+		return "", r.accept(ctx, datadir.Plan{Alone: true}, false)
 	case r.alone():
 		has, err := r.UserData(ctx)
 		if err != nil {
@@ -86,9 +87,12 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 		if has != "" {
 			return "", fmt.Errorf("%w: it has %s that exist on no other node. To delete them and all messages, use force_reset", ErrNotEmpty, has)
 		}
-		return "", r.Schedule(datadir.Plan{Alone: true}, true)
+		return "", r.accept(ctx, datadir.Plan{Alone: true}, true)
 	case seeded && !force && r.knownEmpty(ctx):
 		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
+	case dryrun.Active(ctx):
+		dryrun.Unchecked(ctx, "whether the other nodes can take over this node's replicas")
+		return "", nil
 	default:
 		if err := r.cfg.AwaitSettled(ctx); err != nil && !force { // after leaving, the node can no longer commit them
 			return "", fmt.Errorf("nothing was deleted: %w. Try again later, or use force_reset to have their messages delivered again", err)
@@ -104,8 +108,16 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 		} else if err != nil {
 			return "", fmt.Errorf("the node could not leave its cluster, and nothing was deleted: %w", err)
 		}
-		return "", r.Schedule(datadir.Plan{Alone: !seeded}, false)
+		return "", r.accept(ctx, datadir.Plan{Alone: !seeded}, false)
 	}
+}
+
+// accept schedules a command that has passed its checks, unless it is a dry run.
+func (r *Resetter) accept(ctx context.Context, then datadir.Plan, ifEmpty bool) error {
+	if dryrun.Active(ctx) {
+		return nil
+	}
+	return r.Schedule(then, ifEmpty)
 }
 
 // Join schedules this node to join another node's cluster. This node must be an empty single-node cluster. If no join is needed, notNeeded
@@ -138,7 +150,7 @@ func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, er
 	if has != "" {
 		return "", fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", ErrNotEmpty, has)
 	}
-	return "", r.Schedule(datadir.Plan{Cluster: found.ClusterID, Through: datadir.Seed{Address: found.Seed, Node: found.Name}}, true)
+	return "", r.accept(ctx, datadir.Plan{Cluster: found.ClusterID, Through: datadir.Seed{Address: found.Seed, Node: found.Name}}, true)
 }
 
 // checkJoinable checks that this node can join the cluster that it found through gossip.

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/hostaddr"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -100,6 +101,9 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 			break
 		}
 	}
+	if worst.noRoute && dryrun.Active(ctx) {
+		return nil, standby.ErrUnknownCall
+	}
 	return nil, worst.toError(name, len(urls))
 }
 
@@ -179,8 +183,11 @@ func (a *attempt) run(ctx context.Context, request io.Reader) (io.ReadCloser, *f
 		request = streamedRequest{request, stalled, ended}
 	}
 	traced := httptrace.WithClientTrace(ctx, a.trace(alive))
-	url := strings.TrimRight(a.base, "/") + standby.LinkPath + a.name
-	r, err := http.NewRequestWithContext(traced, http.MethodPost, url, request)
+	path := standby.LinkPath + a.name
+	if dryrun.Active(ctx) {
+		path = dryrun.Path(path)
+	}
+	r, err := http.NewRequestWithContext(traced, http.MethodPost, strings.TrimRight(a.base, "/")+path, request)
 	if err != nil {
 		cancel(nil)
 		return nil, &failure{class: misconfigured, text: "a URL of the other cluster is not valid; run follow on the standby to correct it"}

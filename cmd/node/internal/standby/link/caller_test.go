@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -145,5 +146,21 @@ func TestAProxysRefusalIsNotCalledAWrongPort(t *testing.T) {
 			errors.Is(err, standby.ErrInvalid) == c.temporary {
 			t.Errorf("status %d: %v, want %q (temporary: %t)", c.code, err, c.want, c.temporary)
 		}
+	}
+}
+
+// Such a primary serves the real path, and would accept the standby there.
+func TestADryRunDoesNotReachThePairRouteOfAnOlderPrimary(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, standby.LinkPath) {
+			t.Errorf("a dry run has called %s", r.URL)
+		}
+		http.Error(w, `{"error":"Object Not Found","reason":"Not Found"}`, http.StatusNotFound)
+	}))
+	defer s.Close()
+	ctx := dryrun.Begin(httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, dryrun.Path("/api/standby"), nil)).Context()
+	_, err := testCaller(t, new(atomic.Int32)).Call(ctx, pair.Peer{URLs: []string{s.URL}}, standby.CallPair, nil)
+	if !errors.Is(err, standby.ErrUnknownCall) {
+		t.Errorf("got %v, want ErrUnknownCall", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -73,8 +74,8 @@ func (r *Roles) Promote(ctx context.Context, request standby.PromoteRequest) (st
 		}
 		return true, s.ForcePromotion(r.cfg.Cluster.Now())
 	})
-	if err != nil {
-		return standby.Status{}, err
+	if err != nil || dryrun.Active(ctx) {
+		return r.describe(promoted, err)
 	}
 	s, err := r.await(ctx, openTimeout, func(s *pair.State) bool { return !s.Closed || s.Generation != promoted.Generation })
 	if err == nil && s.Closed {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -49,7 +50,12 @@ func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.F
 	}
 	var accepted pair.Acceptance
 	primary := pair.Peer{URLs: request.URLs, User: request.User, Password: request.Password, CACert: request.CACert}
-	if err := r.call(ctx, primary, standby.CallPair, o, &accepted); err != nil {
+	err = r.call(ctx, primary, standby.CallPair, o, &accepted)
+	if dryrun.Active(ctx) && errors.Is(err, standby.ErrUnknownCall) {
+		dryrun.Unchecked(ctx, "whether the primary accepts the user and this standby, because it runs an older release or the URL's path is wrong")
+		return s, nil
+	}
+	if err != nil || dryrun.Active(ctx) {
 		return s, err
 	}
 	accepted.Name = clip(accepted.Name)

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -127,7 +128,7 @@ func (r *Roles) update(ctx context.Context, transition func(*pair.State) (change
 		switch changed, err := transition(s); {
 		case err != nil:
 			return standby.Conflict("%w", err)
-		case !changed:
+		case !changed, dryrun.Active(ctx): // a dry run gets the changed state, but does not store it
 			return errUnchanged
 		}
 		return ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -119,7 +120,9 @@ func (r *Roles) serveOffer(ctx context.Context, request io.Reader) (a pair.Accep
 	if err != nil {
 		return a, err
 	}
-	r.cfg.Logger.Info("standby accepted", "peer", o.Name, "urls", o.URLs, "user", o.User, "new_copy", o.NewCopy)
+	if !dryrun.Active(ctx) {
+		r.cfg.Logger.Info("standby accepted", "peer", o.Name, "urls", o.URLs, "user", o.User, "new_copy", o.NewCopy)
+	}
 	return pair.Acceptance{Primary: s.Report(c.ID()), Name: clip(c.Name()), PastIDs: a.PastIDs}, nil
 }
 
