@@ -57,11 +57,7 @@ func (c *Config) managementTLS() tlsfiles.Files {
 // serveManagement serves the HTTP API and the management UI until ctx ends.
 func (b *builder) serveManagement(ctx context.Context) error {
 	front := b.cfg.Management.Front
-	page, err := ui.New()
-	if err != nil {
-		return err
-	}
-	front.Page = b.endpoints.Plugins.Handler(page)
+	front.Page = b.endpoints.Plugins.Handler(http.HandlerFunc(serveUI))
 	server := &http.Server{
 		Handler:           b.management.Handler(front),
 		MaxHeaderBytes:    managementHeaderBytes,
@@ -70,6 +66,16 @@ func (b *builder) serveManagement(ctx context.Context) error {
 		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // log at debug level, because these errors are mostly noise from non-HTTP clients
 	}
 	return b.endpoints.Management.Serve(ctx, server, b.cfg.httpConns.management, managementStopTime)
+}
+
+// serveUI builds the UI's files for the first request, so that a node that no browser visits does not keep them in memory.
+func serveUI(w http.ResponseWriter, r *http.Request) {
+	page, err := ui.New()
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	page.ServeHTTP(w, r)
 }
 
 func (b *builder) streamManagement() management.Streams {

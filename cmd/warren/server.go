@@ -51,6 +51,7 @@ func serverCommand() *cobra.Command {
 		if *detached {
 			return s.detach(cmd.Context(), settings)
 		}
+		cmd.Root().ResetCommands() // frees the other commands, whose flags take about 1 MB
 		return s.serve(cmd.Context(), settings)
 	}
 	return cmd

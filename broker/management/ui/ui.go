@@ -14,7 +14,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io/fs"
-	"mime"
 	"net/http"
 	"path"
 	"regexp"
@@ -52,7 +51,11 @@ var shared = sync.OnceValues(load)
 func load() (*Handler, error) {
 	h := &Handler{files: make(map[string]file)}
 	contents := sha256.New()
-	err := fs.WalkDir(static, "static", func(name string, d fs.DirEntry, err error) error {
+	z, err := gzip.NewWriterLevel(nil, gzip.BestCompression) // one for all files, because a writer takes almost 1 MB
+	if err != nil {
+		return nil, fmt.Errorf("ui: %w", err)
+	}
+	err = fs.WalkDir(static, "static", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -65,7 +68,7 @@ func load() (*Handler, error) {
 		if b, err = minified(name, b); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		h.files[strings.TrimPrefix(name, "static/")], err = pack(name, b)
+		h.files[strings.TrimPrefix(name, "static/")], err = pack(z, name, b)
 		return err
 	})
 	if err != nil {
@@ -80,7 +83,7 @@ func load() (*Handler, error) {
 	allowed := sha256.Sum256(imports[1])
 	h.policy = "default-src 'none'; script-src 'self' 'sha256-" + base64.StdEncoding.EncodeToString(allowed[:]) + "'; " +
 		"style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-	if h.page, err = pack("index.html", page); err != nil {
+	if h.page, err = pack(z, "index.html", page); err != nil {
 		return nil, fmt.Errorf("ui: %w", err)
 	}
 	delete(h.files, "index.html")
@@ -88,13 +91,13 @@ func load() (*Handler, error) {
 	return h, nil
 }
 
-func pack(name string, b []byte) (file, error) {
-	f := file{kind: mediaType(name), plain: b}
-	var packed bytes.Buffer
-	z, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
-	if err != nil {
-		return f, err
+func pack(z *gzip.Writer, name string, b []byte) (file, error) {
+	f := file{kind: mediaTypes[path.Ext(name)], plain: b}
+	if f.kind == "" {
+		return f, fmt.Errorf("%s has no media type", name)
 	}
+	var packed bytes.Buffer
+	z.Reset(&packed)
 	if _, err := z.Write(b); err != nil {
 		return f, err
 	}
@@ -105,16 +108,10 @@ func pack(name string, b []byte) (file, error) {
 	return f, nil
 }
 
-// mediaType returns a file's Content-Type. The types that JavaScript modules need are hard-coded, because system MIME tables vary.
-func mediaType(name string) string {
-	switch path.Ext(name) {
-	case ".js", ".mjs":
-		return "text/javascript; charset=utf-8"
-	case ".txt":
-		return "text/plain; charset=utf-8"
-	default:
-		return mime.TypeByExtension(path.Ext(name))
-	}
+// mediaTypes replaces the system's MIME table, which varies between machines.
+var mediaTypes = map[string]string{
+	".js": "text/javascript; charset=utf-8", ".mjs": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8",
+	".html": "text/html; charset=utf-8", ".txt": "text/plain; charset=utf-8", ".svg": "image/svg+xml",
 }
 
 // ServeHTTP serves a UI asset, or responds with 404.
