@@ -213,7 +213,7 @@ func TestAnEditChangesOnlyWhatItNames(t *testing.T) {
 }
 
 func TestARefusedEditKeepsTheOriginal(t *testing.T) {
-	good := deadLetter(t, "full", queue.Rejected, wire.Properties{})
+	good := deadLetter(t, "full", queue.Rejected, wire.Properties{Headers: wire.Table{"bytes": []byte{0xff, 0}, "invalid": "\xff"}})
 	mqtt := good
 	mqtt.Extensions = mqtt.Extensions.Append(queue.ExtensionMQTT, []byte{0})
 	w, b, _ := forEditing(t, 2, good, good, deadLetter(t, "gone", queue.Expired, wire.Properties{}), queue.Message{Properties: []byte{0, 0}}, mqtt,
@@ -231,6 +231,14 @@ func TestARefusedEditKeepsTheOriginal(t *testing.T) {
 		{editOf("1", `,"headers":{"BCC":["q"]}`), 400, "can only remove"},
 		{editOf("1", `,"properties":{"color":"red"}`), 400, "not a message property"},
 		{editOf("1", `,"properties":{"expiration":"soon"}`), 400, "invalid expiration"},
+		{editOf("1", `,"properties":{"priority":300}`), 400, "priority must be a whole number from 0 to 255"},
+		{editOf("1", `,"properties":{"timestamp":-1}`), 400, "timestamp must be a whole number"},
+		{editOf("1", `,"properties":{"app_id":1}`), 400, "app_id must be a string"},
+		{editOf("1", `,"payload":1,"payload_encoding":"string"`), 400, "payload must be a string"},
+		{editOf("1", `,"payload":"?","payload_encoding":"base64"`), 400, "not valid base64"},
+		{editOf("1", `,"payload":""`), 400, "payload_encoding must be"},
+		{editOf("1", `,"headers":{"bytes":"/wE="}`), 400, "holds binary data"},
+		{editOf("1", `,"headers":{"invalid":"a"}`), 400, "holds binary data"},
 	})
 	w.addUser("m", "management", "/")
 	for _, writable := range []string{"^amq.default$", "^amq.topic$"} {

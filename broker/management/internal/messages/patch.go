@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // edit lists the changes to one message. Everything that it does not name keeps its bytes. A nil value removes a property or a header.
@@ -54,9 +56,43 @@ func readEdit(r *http.Request) (*edit, error) {
 		return nil, api.BadRequest("properties and headers must be objects")
 	}
 	if e.hasPayload = f["payload"] != nil || f["payload_encoding"] != nil; e.hasPayload {
-		e.payload, err = payloadOf(f)
+		if e.payload, err = payloadOf(f); err != nil { // its errors are RabbitMQ's terms, such as not_base64
+			return nil, payloadError(f)
+		}
 	}
-	return e, err
+	return e, nil
+}
+
+// payloadError says why payloadOf has refused a request.
+func payloadError(f spec.Object) error {
+	if _, isText := f["payload"].(string); !isText {
+		return api.BadRequest("payload must be a string")
+	}
+	if f["payload_encoding"] == "base64" {
+		return api.BadRequest("the payload is not valid base64")
+	}
+	return api.BadRequest(`payload_encoding must be "string" or "base64"`)
+}
+
+// checkProperty refuses the values that readProperties would refuse with RabbitMQ's terms, such as not_int.
+func checkProperty(name string, value any) error {
+	var most int64
+	switch name {
+	case "delivery_mode", "priority":
+		most = math.MaxUint8
+	case "timestamp":
+		most = math.MaxInt64
+	default:
+		text, isText := value.(string)
+		if len(text) > math.MaxUint8 || (!isText && name != "expiration") { // an expiration can also be a number
+			return api.BadRequest(name + " must be a string of at most 255 bytes")
+		}
+		return nil
+	}
+	if _, err := typed.IntegerIn(value, 0, most); err != nil {
+		return api.BadRequest(fmt.Sprintf("%s must be a whole number from 0 to %d", name, most))
+	}
+	return nil
 }
 
 func (e *edit) apply(m *queue.Message) (err error) {
@@ -79,6 +115,9 @@ func withProperties(raw []byte, changes map[string]any) ([]byte, error) {
 			return nil, api.BadRequest(fmt.Sprintf(`%q is not a message property; put headers in "headers", beside "properties"`, spec.Truncate(name)))
 		}
 		if delete(values, flag); changes[name] != nil {
+			if err := checkProperty(name, changes[name]); err != nil {
+				return nil, err
+			}
 			set[name] = changes[name]
 		}
 	}
@@ -121,6 +160,10 @@ func withHeaders(raw []byte, changes map[string]any) ([]byte, error) {
 			return nil, api.BadRequest(fmt.Sprintf("the header %q has no effect on a requeued message, so an edit can only remove it", name))
 		}
 		if i := slices.IndexFunc(p.Headers, func(h wire.Entry) bool { return h.Key == name }); i >= 0 {
+			if isBinary(p.Headers[i].Value) {
+				return nil, api.BadRequest(fmt.Sprintf("the header %q holds binary data, not the text that is shown for it, so an edit can only keep or remove it",
+					spec.Truncate(name)))
+			}
 			value = inType(p.Headers[i].Value[0], value)
 		}
 		table, err := wire.AppendTable(nil, wire.Table{name: value})
@@ -135,6 +178,13 @@ func withHeaders(raw []byte, changes map[string]any) ([]byte, error) {
 		return nil, api.BadRequest(err.Error())
 	}
 	return raw, nil
+}
+
+// isBinary reports whether an encoded field value is a byte array or a string that is not UTF-8. The list of messages shows such a value as
+// base64 or with replacement characters, so a changed text would not mean what it seems to.
+func isBinary(field []byte) bool {
+	const prefix = 5 // the tag and the length
+	return (field[0] == 'x' || field[0] == 'S') && !utf8.Valid(field[prefix:])
 }
 
 // inType converts a JSON value to the field type with the given tag if it fits, because JSON cannot express that type.
