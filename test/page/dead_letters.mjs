@@ -87,13 +87,15 @@ try {
   const onBatches = async (before) => {
     let batches = 0;
     await page.unroute("**/messages/requeue");
-    await page.route("**/messages/requeue", async (route) => (await before(batches++), route.continue()));
+    await page.route("**/messages/requeue", async (route) => (route.request().postDataJSON().dry_run || await before(batches++), route.continue()));
   };
 
   assert.deepEqual(await counted(10_000), [["rejected", orders, "6,000"], ["expired", mail, "3,000"], ["maxlen", metrics, "1,000"]]);
   await button("Show", group("rejected")).click();
   await bench.locator(".letters tbody tr").nth(14).waitFor();
   assert.match(await bench.locator(".letters .payload").first().textContent(), /"order":0,\s+"note":"<img/);
+  await bench.getByRole("heading", { name: "Messages: rejected from orders" }).waitFor();
+  await page.waitForFunction(() => document.querySelector(".letters").getBoundingClientRect().bottom <= innerHeight);
   await look("groups");
   console.log("ok dead_letters_are_grouped");
 
@@ -102,6 +104,15 @@ try {
   await payload.fill((await payload.inputValue()).replace('"order":0', '"order":"corrected"'));
   await bench.getByLabel("Header attempt", { exact: true }).fill("2");
   await bench.getByLabel("correlation_id").fill("fixed");
+  await bench.getByText("The check found no problem").waitFor();
+  for (const [label, wrong, error] of [["priority", "300", "priority must be a whole number from 0 to 255"], ["Header raw", "/wE=", "holds binary data"]]) {
+    const field = bench.getByLabel(label, { exact: true });
+    const was = await field.inputValue();
+    await field.fill(wrong);
+    await button("Replay the edited message").click();
+    await bench.getByRole("alert").getByText(error).waitFor();
+    await field.fill(was);
+  }
   await look("editor");
   await walk(page, "the editor");
   await button("Replay the edited message").click();
@@ -111,6 +122,8 @@ try {
   const { attempt, raw, nested, "x-death": deaths } = copy.properties.headers;
   assert.deepEqual([attempt, raw, nested, deaths[0].reason, copy.properties.correlationId, copy.properties.messageId], [2, Buffer.from([0xff, 0]), { a: [1] }, "rejected", "fixed", "order-0"]);
   await counted(9999);
+  await button("Show", group("maxlen")).click();
+  await bench.locator(".letters .payload", { hasText: "base64 /wA=" }).first().waitFor();
   await button("Hide").click();
   console.log("ok an_edited_message_is_replayed");
 
@@ -122,11 +135,13 @@ try {
   assert.deepEqual(await result("Replay stopped"), { Replayed: 500, Skipped: 0, Failed: 0, Remaining: 500 });
   await button("Continue").click();
   assert.deepEqual(await result("Replay finished"), { Replayed: sizes[metrics], Skipped: 0, Failed: 0 });
+  await bench.getByText('The queue "metrics" dead-letters its oldest messages').waitFor();
   await reaches(failed, 9999);
   console.log("ok a_replay_stops_continues_and_does_not_loop");
 
   await channel.deleteQueue(mail);
   await button("Replay", group("expired")).click();
+  await dialog.getByText("no longer exists").waitFor();
   await button("Replay", dialog).click();
   assert.deepEqual(await result("Replay stopped"), { Replayed: 0, Skipped: 0, Failed: 250, Remaining: 2750 });
   await bench.getByText("no longer exists").waitFor();
@@ -134,7 +149,7 @@ try {
   await look("failed");
   await page.route("**/messages/delete", async (route) => (await route.fetch(), route.abort()), { times: 1 }); // the first response is lost
   await button("Delete", group("expired")).click();
-  await dialog.getByLabel("Type expired to confirm").fill("expired");
+  await dialog.getByLabel(`Type expired from ${mail} to confirm`).fill(`expired from ${mail}`);
   await button("Delete", dialog).click();
   assert.deepEqual(await result("Deletion finished"), { Deleted: sizes[mail] - 250, Skipped: 0, Failed: 0, "No longer here": 250 });
   await bench.getByText("A request was interrupted").waitFor();

@@ -52,7 +52,7 @@ async function logIn(page) {
 
 async function deleteGroup(page) {
   await button(page.locator(".groups"), "Delete").click();
-  await page.getByLabel("Type expired to confirm").fill("expired");
+  await page.getByLabel("Type expired from orders to confirm").fill("expired from orders");
   await page.keyboard.press("Enter");
 }
 
@@ -182,6 +182,60 @@ await test("the_error_of_an_edit_outlasts_its_form", failed, async (page) => {
   await page.getByText("<b>refused</b>").waitFor({ state: "detached" });
   assert.equal(await page.getByRole("alert").count(), 1);
 }, { prepare: manualTimeouts, viewport: phone });
+
+const limit = 'The queue "orders" dead-letters messages that wait for 0 ms.';
+await channel.assertQueue("capped", { maxLength: 1 });
+await test("the_limits_of_a_destination_are_shown_before_the_confirmation", failed, async (page) => {
+  const dialog = page.locator("dialog");
+  const warns = async (text) => {
+    await dialog.getByText(text).waitFor();
+    await screenshot(page, "warning-" + (await dialog.locator("h2").innerText()).split(" ")[0]);
+    await button(dialog, "Cancel").click();
+    await dialog.waitFor({ state: "detached" });
+  };
+  const check = await hold(page, /messages\/requeue/, () => button(page, "Replay").click());
+  assert(await dialog.locator("[type=submit]").isDisabled());
+  await check.continue();
+  await warns(limit);
+  await button(page, "Show").click();
+  await button(page, "Edit message 1").click();
+  await page.locator(".editor").getByText(limit).waitFor();
+  await page.locator(".tabs").getByRole("link", { name: "Messages" }).click();
+  await button(page, "Requeue all to original queue").click();
+  await warns(limit);
+  await button(page, "Move all").click();
+  await dialog.getByLabel("Destination queue").fill("capped");
+  await button(dialog, "Preview").click();
+  await warns('The queue "capped" discards its oldest messages');
+  assert.deepEqual([await depth("failed"), await depth("capped")], [600, 0]);
+});
+
+for (const [name, pattern, response, reason, dryRuns] of [
+  ["a_failed_dry_run", /messages\/requeue/, { status: 503, json: { reason: "no leader" } }, "no leader", 1],
+  ["an_unfinished_upgrade", /messages\?death_reason/, { status: 409, json: {} }, "after all nodes are upgraded", 0],
+  ["an_older_node", /messages\?death_reason/, { json: { messages: [], next: null } }, "after all nodes are upgraded", 0], // which would ignore dry_run
+]) {
+  await test(`${name}_leaves_the_destination_unchecked`, failed, async (page) => {
+    let sent = 0;
+    page.on("request", (request) => (sent += request.url().endsWith("/requeue")));
+    await page.route(pattern, (route) => route.fulfill(response));
+    await button(page, "Replay").click();
+    await page.locator("dialog").getByText(new RegExp(`could not be checked.*${reason}`)).waitFor();
+    assert(await button(page.locator("dialog"), "Replay").isEnabled());
+    assert.equal(sent, dryRuns);
+  }, { viewport: phone });
+}
+
+await channel.assertQueue("direct", { deadLetterExchange: "", deadLetterRoutingKey: "failed" });
+await channel.assertQueue("routed", { deadLetterExchange: "amq.topic", deadLetterRoutingKey: "dead" });
+await test("a_source_queue_links_to_its_dead_letters", "queues/%2F/routed?tab=dead-letters", async (page) => {
+  const target = page.getByText("This queue's own dead letters go to").getByRole("link");
+  assert.equal(await target.getAttribute("href"), "#/exchanges/%2F/amq.topic");
+  await screenshot(page, "source-queue");
+  await page.goto(`${url}/#/queues/%2F/direct?tab=dead-letters`);
+  await target.filter({ hasText: "failed" }).click();
+  await page.getByText("Counted 600 messages").waitFor();
+});
 
 await connection.close();
 await browser.close();

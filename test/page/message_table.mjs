@@ -138,6 +138,21 @@ await test("columns_are_chosen_and_remembered_per_queue", async () => {
   await becomes(headings, defaults);
 });
 
+await test("the_payload_stays_in_view_beside_added_columns", async () => {
+  await filled("added", 3);
+  await open("queues/%2F/added?tab=messages", 3);
+  await button("Columns").click();
+  for (const [group, name] of [["JSON fields", "order"], ["Headers", "tenant"], ["JSON fields", "customer.country"]]) await offer(group, name).check();
+  await press("Escape");
+  const scroll = page.locator(".message-table .scroll");
+  assert.ok(await scroll.evaluate((e) => e.scrollWidth <= e.clientWidth));
+  await screenshot("added-columns");
+  await page.setViewportSize(phone);
+  await becomes(async () => (await headings()).slice(0, 3), ["Number", "Payload", "State"]);
+  const { x, width } = await page.getByRole("columnheader", { name: "Payload" }).boundingBox();
+  assert.ok(width > 150 && x + width < phone.width, `the payload is ${width} pixels wide, at ${x}`);
+});
+
 await test("the_keyboard_moves_expands_and_selects", async () => {
   await filled("keys", 5);
   await open("queues/%2F/keys?tab=messages", 5);

@@ -36,7 +36,7 @@ const noMarkup = async (page) => assert.equal(await page.locator("#app :is(i, u,
 const boxes = (locator) => locator.evaluateAll((all) => all.map((e) => e.getBoundingClientRect().toJSON()));
 
 await test("headings_titles_and_confirmations_name_the_place_as_text", hungPage, async (page) => {
-  for (const action of ["Purge", "Delete"]) {
+  for (const action of ["Purge", "Delete queue"]) {
     await button(page, action).click();
     await page.locator("dialog").getByText(`The queue is in virtual host "${vhost}" of cluster "${cluster}".`).waitFor();
     await noMarkup(page);
@@ -158,6 +158,18 @@ await test("a_stream_shows_its_findings", "streams", async (page) => {
   await page.getByRole("link", { name: "log", exact: true }).click();
   await page.locator(".finding", { hasText: loss.summary }).getByText(loss.remedy).waitFor();
 }, { prepare: (page) => page.route(/api\/warren\/stuck/, (route) => route.fulfill({ json: { verdict: "findings", findings: [loss] } })) });
+
+for (const name of ["bills", "calm"]) await api("PUT", `stream/super-streams/${inVHost}/${name}`, { partitions: 2 });
+await test("a_super_stream_shows_the_findings_of_its_partitions", "streams", async (page) => {
+  await stateOf(page, /^bills/).and(page.locator(".warn")).waitFor();
+  await stateOf(page, /^calm/).and(page.locator(".ok")).waitFor();
+  await page.getByRole("link", { name: "bills", exact: true }).click();
+  await page.locator("h1 .badge.warn").waitFor();
+}, { prepare: (page) => page.route(/api\/warren\/stuck/, (route) => route.fulfill({ json: { verdict: "findings", findings: [{ ...loss, queue: "bills-1" }] } })) });
+
+await test("no_super_stream_is_green_after_a_partial_report", "streams", async (page) => {
+  await stateOf(page, /^calm/).and(page.locator('.unchecked[title$="left out 7."]')).waitFor();
+}, { prepare: (page) => page.route(/api\/warren\/stuck/, (route) => route.fulfill({ json: { verdict: "healthy", unchecked_queues: 7 } })) });
 
 await test("a_user_without_monitoring_sees_the_hung_consumer", "queues", async (page) => {
   await stateOf(page, hung).and(page.locator(".warn")).getByText("not acking").waitFor();

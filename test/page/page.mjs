@@ -240,6 +240,7 @@ await test("messages_are_looked_at_moved_and_deleted", async () => {
   await page.locator(".message input").nth(0).check();
   await page.getByRole("button", { name: "Move", exact: true }).click();
   await dialog.getByLabel("Destination queue").fill("there");
+  await dialog.getByRole("button", { name: "Preview" }).click();
   await dialog.getByRole("button", { name: "Move" }).click();
   await dialog.waitFor({ state: "detached" });
   await page.locator(".message", { hasText: "one" }).waitFor({ state: "detached" });
@@ -362,6 +363,7 @@ await test("what_is_delayed_is_seen_moved_deleted_and_let_go", async () => {
   await message("urgent").getByRole("checkbox").check();
   await page.getByRole("button", { name: "Move", exact: true }).click();
   await dialog.getByLabel("Destination queue").fill("failed");
+  await dialog.getByRole("button", { name: "Preview" }).click();
   await dialog.getByRole("button", { name: "Move" }).click();
   await message("urgent").waitFor({ state: "detached" });
   await see("reminder");
@@ -636,7 +638,7 @@ await test("lists_are_turned_searched_and_dealt_with_at_once", async () => {
 
 await test("what_destroys_asks_for_the_name", async () => {
   await goto("queues/%2F/there");
-  await page.getByRole("button", { name: "Delete", exact: true }).click();
+  await page.getByRole("button", { name: "Delete queue", exact: true }).click();
   const sure = dialog.getByRole("button", { name: "Delete" });
   await dialog.getByLabel(/Type/).fill("other");
   if (await sure.isEnabled()) throw new Error("another name will do");
@@ -1202,13 +1204,13 @@ await test("the_keyboard_is_enough", async () => {
   await tabTo("Skip to content");
   await page.keyboard.press("Enter");
   if (await page.evaluate(() => document.activeElement.id) !== "main") throw new Error("the content has not got the focus");
-  await tabTo("Delete");
+  await tabTo("Delete queue");
   await page.keyboard.press("Enter");
   await dialog.waitFor();
   await tabTo("Cancel");
   await page.keyboard.press("Enter");
   await dialog.waitFor({ state: "detached" });
-  if ((await focused()) !== "Delete") throw new Error(`a dialog gives the focus back to "${await focused()}"`);
+  if ((await focused()) !== "Delete queue") throw new Error(`a dialog gives the focus back to "${await focused()}"`);
   await page.keyboard.press("Enter");
   await dialog.waitFor();
   await page.keyboard.type("typed");

@@ -15,6 +15,7 @@ for (const [url, role] of [[primary, "primary"], [standby, "standby"]]) {
   const panel = page.locator("section", { has: page.getByRole("heading", { name: "Warm standby" }) });
   await panel.getByText(role, { exact: true }).waitFor();
   await panel.getByText("following", { exact: true }).waitFor();
+  await panel.getByText(role === "primary" ? "State of the standby" : "State", { exact: true }).waitFor();
   await page.getByRole("link", { name: "Exchanges", exact: true }).first().click();
   await panel.waitFor({ state: "detached" });
   const banners = await page.getByText(/^Read-only: this cluster is a standby/).count();

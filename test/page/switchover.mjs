@@ -25,7 +25,7 @@ await visit(browser, "a_standby_offers_only_the_actions_that_it_accepts", standb
     ["users/guest", [], ["Password and tags"]], // a local user
     ["definitions", [], ["Download"]],
     ["nodes/n1", [], ["Drain"]],
-    ["queues/%2F/orders", ["Publish", "Pause", "Relocate", "Purge", "Delete"], []],
+    ["queues/%2F/orders", ["Publish", "Pause", "Relocate", "Purge", "Delete queue"], []],
   ]) {
     await page.goto(`${standby}/#/${where}`);
     for (const name of refused) await becomes(page, name, "disabled");

@@ -32,6 +32,7 @@ import { get, post, query, timeLimit } from "./api.js";
  * @property {string} reason of the first failure
  * @property {boolean} uncertain a request has failed, so `done` may lack its messages
  * @property {boolean} running
+ * @property {string} [warning] how the limits of a replay's destination remove messages
  * @property {Error} [error] why the job is waiting, or has ended early
  */
 
@@ -121,6 +122,10 @@ export async function pageOf(source, group, after, stop) {
  */
 export const newJob = (action, group) => ({ action, group, after: group.first - 1, done: 0, held: 0, failed: 0, reason: "", uncertain: false, running: false });
 
+/** Returns the request for a job's next batch.
+ * @param {Job} job */
+export const batchOf = ({ group, after }) => ({ filter: filterOf(group), after, through: group.last, queue_id: group.queueID, limit: batchMessages });
+
 /**
  * Runs or continues a job. Repeating a batch is safe, because the messages that it has moved are no longer selected.
  * @param {string} source
@@ -131,7 +136,7 @@ export const newJob = (action, group) => ({ action, group, after: group.first - 
 export async function runJob(source, job, stop, report) {
   /** @param {Partial<Job>} changes */
   const update = (changes) => report((job = { ...job, ...changes }));
-  const send = () => post(`${source}/${job.action}`, { filter: filterOf(job.group), after: job.after, through: job.group.last, queue_id: job.group.queueID, limit: batchMessages }, timeLimit());
+  const send = () => post(`${source}/${job.action}`, batchOf(job), timeLimit());
   update({ running: true, error: undefined });
   try {
     while (job.after !== null && !stop.aborted) {

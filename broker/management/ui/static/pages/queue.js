@@ -55,7 +55,7 @@ export function OneQueue({ name: [vhost, name] }) {
       <${PauseButton} q=${q} done=${reload} />
       <${MoveButton} q=${q} done=${reload} />
       <button type="button" class="danger" onClick=${() => purgeQueues([q], reload)}>Purge</button>
-      <button type="button" class="danger" onClick=${() => removeQueues([q], () => go(["queues"]))}>Delete</button>
+      <button type="button" class="danger" onClick=${() => removeQueues([q], () => go(["queues"]))}>Delete queue</button>
     </div>
     <${View} q=${q} vhost=${vhost} name=${name} past=${past} at=${at} reload=${reload} />`;
 }

@@ -11,6 +11,7 @@ import { unavailableMessages } from "../parts/findings.js";
 import { LagChart, missedBadge, useLagHistory } from "../parts/lag.js";
 import { publish } from "../parts/publish.js";
 import { Place, whereabouts } from "../parts/place.js";
+import { SuperStreamState } from "../parts/queuestate.js";
 import { Badge, Empty, Figure, Node, Section, Trouble } from "../parts/small.js";
 import { Listing, Table } from "../parts/table.js";
 import { VHostChoice, queueState } from "./queues.js";
@@ -38,8 +39,8 @@ import { Stream, retention } from "./stream.js";
  */
 
 /** @param {Summary} s */
-const stateBadge = (s) => html`${s.state === "running" && !s.super_stream ? queueState(s)
-    : html`<${Badge} is=${s.state === "running" ? "ok" : s.state === "down" ? "bad" : "warn"}>${s.state}<//>`}
+const stateBadge = (s) => html`${s.state !== "running" ? html`<${Badge} is=${s.state === "down" ? "bad" : "warn"}>${s.state}<//>`
+    : s.super_stream ? html`<${SuperStreamState} key=${path(s.vhost, s.name)} s=${s} />` : queueState(s)}
   ${!s.super_stream && unavailableMessages(s.vhost, s.name).length > 0 && html`<small><${Badge} is="bad">messages unavailable<//></small>`}`;
 
 /** @type {Column} */

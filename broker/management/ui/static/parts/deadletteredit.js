@@ -3,6 +3,7 @@ import { html, useEffect, useRef, useState } from "../lib/html.js";
 import { get, post, query, timeLimit } from "../lib/api.js";
 import { isTemporary } from "../lib/deaths.js";
 import { bytes } from "../lib/format.js";
+import { checkDestination } from "./destination.js";
 import { resultReporter } from "./editresults.js";
 import { Section, Trouble } from "./small.js";
 
@@ -86,6 +87,8 @@ function Form({ m, source, target, done }) {
   const [{ busy, error }, setState] = useState({});
   const form = useRef();
   useEffect(() => form.current.elements[0].focus(), []);
+  const [check, setCheck] = useState();
+  useEffect(() => void checkDestination(source, "requeue", { numbers: [m.number] }).then(setCheck), []);
 
   const body = () => {
     const named = headers.filter((/** @type {Entry} */ h) => h.original !== undefined || (!h.removed && (h.name || h.text)));
@@ -104,7 +107,7 @@ function Form({ m, source, target, done }) {
     const report = resultReporter(source);
     try {
       const { queue, removed, reason } = await post(`${source}/edit`, body(), timeLimit());
-      report({ text: `The edited copy of message ${m.number} is in ${queue}, ${removed ? "and the original was removed" : "but " + reason}.`, ok: removed });
+      report({ text: `The edited copy of message ${m.number} is in ${queue}, ${removed ? "and the original was removed" : "but " + reason}. ${check.warning ?? ""}`, ok: removed });
       done();
     } catch (caught) {
       const failure = /** @type {Error} */ (caught);
@@ -128,9 +131,10 @@ function Form({ m, source, target, done }) {
       ${properties.map((/** @type {Entry} */ p, /** @type {number} */ i) => html`<label><small>${p.name}</small>
         <input autocomplete="off" spellcheck="false" value=${p.text} onInput=${(/** @type {any} */ e) => setProperties(changed(properties, i, { text: e.target.value }))} /></label>`)}
     </fieldset>
+    <div role="status">${check?.body ?? html`<p>Checking the destination…</p>`}</div>
     <${Trouble} error=${error} />
     <div class="tools">
-      <button type="submit" class="main" disabled=${busy}>Replay the edited message</button>
+      <button type="submit" class="main" disabled=${busy || !check}>Replay the edited message</button>
       <small class="wrap">The original is removed after ${target} confirms the copy. Fields that you do not change keep their types and bytes.</small>
     </div>
   </form>`;

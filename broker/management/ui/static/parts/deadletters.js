@@ -1,15 +1,17 @@
 // The workbench for dead letters: a queue's messages, grouped by their latest death.
 import { html, signal, useEffect, useRef, useState } from "../lib/html.js";
 import { path } from "../lib/api.js";
-import { countGroups, keyOf, newJob, pageOf, runJob } from "../lib/deaths.js";
+import { batchOf, countGroups, keyOf, newJob, pageOf, runJob } from "../lib/deaths.js";
 import { cluster } from "../lib/figures.js";
 import { bytes, count, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { session } from "../lib/session.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { Editor } from "./deadletteredit.js";
+import { checkDestination } from "./destination.js";
 import { ask, destroy } from "./dialog.js";
 import { EditResults, dropSuccesses } from "./editresults.js";
+import { readable } from "./payload.js";
 import { whereabouts } from "./place.js";
 import { Badge, Command, Empty, Meter, Section, Trouble } from "./small.js";
 
@@ -63,8 +65,22 @@ function useTally(source, paused) {
   return { ...state, recount: () => setRound((/** @type {number} */ was) => was + 1), stop: () => (current.current?.abort(), update({ counting: false })) };
 }
 
-/** @param {{vhost: string, name: string}} props */
-export const DeadLetters = ({ vhost, name }) => html`<${Workbench} key=${path(vhost, name)} vhost=${vhost} name=${name} />`;
+/** @typedef {{effective_settings?: Record<string, any>, missing_dead_letter_exchange?: string}} Queue */
+
+/** @param {{q: Queue, vhost: string, name: string}} props */
+export const DeadLetters = ({ q, vhost, name }) => html`<${Outgoing} q=${q} vhost=${vhost} /><${Workbench} key=${path(vhost, name)} vhost=${vhost} name=${name} />`;
+
+/** Says where the queue's own dead letters go, because the workbench lists only those that have arrived in it.
+ * @param {{q: Queue, vhost: string}} props */
+function Outgoing({ q, vhost }) {
+  const { "dead-letter-exchange": exchange, "dead-letter-routing-key": key } = q.effective_settings ?? {};
+  if (exchange === undefined) return key !== undefined && html`<p class="wrap">This queue discards its dead letters, because it has a dead-letter routing key but no dead-letter exchange.</p>`;
+  const target = q.missing_dead_letter_exchange ? html`the exchange <code>${exchange}</code>, which does not exist`
+    : exchange ? html`the queues that are bound to the exchange <a href=${link(["exchanges", vhost, exchange])}>${exchange}</a>${key && html`, with the routing key <code>${key}</code>`}`
+    : key ? html`the queue <a href=${link(["queues", vhost, key], { tab: "dead-letters" })}>${key}</a>`
+    : "the queue that each message's routing key names";
+  return html`<p class="wrap">This queue's own dead letters go to ${target}. This tab shows those that have arrived here.</p>`;
+}
 
 /** @param {{vhost: string, name: string}} props */
 function Workbench({ vhost, name }) {
@@ -72,7 +88,10 @@ function Workbench({ vhost, name }) {
   const { job, stop: stopJob } = jobs.value[source] ?? {};
   const running = Boolean(job?.running);
   const { tally, counting, error, recount, stop } = useTally(source, running);
-  const [shownKey, show] = useState("");
+  const [shownKey, setShown] = useState("");
+  const reveal = useRef(false); // the list also reappears after each count, and must not move the page then
+  /** @param {string} key */
+  const show = (key) => ((reveal.current = true), setShown(key));
   useEffect(() => () => dropSuccesses(source), [running, shownKey]);
   /** @type {Group[]} */
   const groups = tally?.groups ?? [];
@@ -82,16 +101,23 @@ function Workbench({ vhost, name }) {
 
   const later = "Messages that arrived after the count are left alone.";
   /** @param {Group} group */
-  const replay = (group) =>
+  const replay = (group) => {
+    const planned = newJob("requeue", group);
     ask({
       title: `Replay ${messages(group.messages)}`, button: "Replay", command: commandsFor(vhost, name, group).replay,
-      text: `The messages with the reason "${group.reason}" go to the end of ${group.queue}. Each is removed here only after that queue confirms it, so a node failure can cause a duplicate, but no loss. ${later}`,
-      action: () => start(source, newJob("requeue", group)),
+      text: `The messages with the reason "${group.reason}" go to the end of ${group.queue}. Each is removed here only after that queue confirms it, so a node failure during the replay at worst causes duplicates. ${later}`,
+      review: async () => {
+        const check = await checkDestination(source, "requeue", batchOf(planned));
+        planned.warning = check.warning ?? planned.warning;
+        return check;
+      },
+      action: () => start(source, planned),
     });
+  };
   /** @param {Group} group */
   const remove = (group) =>
     destroy({
-      title: `Delete ${messages(group.messages)}`, name: group.reason, command: commandsFor(vhost, name, group).remove,
+      title: `Delete ${messages(group.messages)}`, name: `${group.reason} from ${group.queue}`, command: commandsFor(vhost, name, group).remove,
       what: `${whereabouts(`The queue "${name}" is`, [{ vhost }])} This permanently deletes its dead letters that came from ${group.queue} with the reason "${group.reason}". ${later}`,
       action: () => start(source, newJob("delete", group)),
     });
@@ -109,7 +135,7 @@ function Workbench({ vhost, name }) {
     </td>
   </tr>`;
 
-  // A stopped deletion is confirmed again with a new count, because the queue may have been re-created with the same message numbers.
+  // A stopped deletion is confirmed again with a new count, so that the user sees how many messages are left to delete.
   return html`<div class="workbench">
     ${job && html`<${Progress} job=${job} stop=${() => stopJob?.abort()} resume=${writable && job.action === "requeue" && (() => start(source, job))}
       dismiss=${() => (jobs.value = { ...jobs.value, [source]: undefined })} />`}
@@ -123,7 +149,7 @@ function Workbench({ vhost, name }) {
       </table>`}
       <p class="empty tally" role="status">${running ? "The messages are counted again when the action has ended." : describeTally(tally, counting)}</p>
     <//>
-    ${shown && html`<${GroupMessages} key=${shownKey} vhost=${vhost} name=${name} source=${source} group=${shown} writable=${writable} replayed=${recount} />`}
+    ${shown && html`<${GroupMessages} key=${shownKey} vhost=${vhost} name=${name} source=${source} group=${shown} writable=${writable} replayed=${recount} reveal=${reveal} />`}
   </div>`;
 }
 
@@ -167,12 +193,13 @@ function Progress({ job, stop, resume, dismiss }) {
     <dl class="result" aria-live=${running ? "off" : "polite"}>
       ${lines.map(([label, n, why]) => html`<div><dt>${label}</dt><dd class="number">${count(n)}</dd><dd class="why">${why}</dd></div>`)}
     </dl>
+    ${job.warning && html`<p class="trouble warn">${job.warning} This also applies to replayed messages. If they are dead-lettered again, they can return to this queue.</p>`}
     ${job.uncertain && job.action === "requeue" && html`<p class="empty">An interruption loses no message, but the source queue may get some twice.</p>`}
   <//>`;
 }
 
-/** @param {{vhost: string, name: string, source: string, group: Group, writable: boolean, replayed: () => void}} props */
-function GroupMessages({ vhost, name, source, group, writable, replayed }) {
+/** @param {{vhost: string, name: string, source: string, group: Group, writable: boolean, replayed: () => void, reveal: {current: boolean}}} props */
+function GroupMessages({ vhost, name, source, group, writable, replayed, reveal }) {
   const [starts, setStarts] = useState([group.first - 1]); // the cursors of the pages up to this one
   const [{ list, error }, setPage] = useState({});
   const [editing, edit] = useState(0);
@@ -183,6 +210,13 @@ function GroupMessages({ vhost, name, source, group, writable, replayed }) {
       .then((page) => stop.signal.aborted || setPage(page));
     return () => stop.abort();
   }, [after]);
+  const box = useRef();
+  useEffect(() => {
+    if (!reveal.current || !(list || error)) return;
+    reveal.current = false;
+    box.current.focus({ preventScroll: true });
+    box.current.scrollIntoView({ block: "nearest" });
+  }, [list, error]);
   /** @param {number[]} to */
   const turn = (to) => (setPage({}), setStarts(to));
   const close = () => (document.getElementById(`edit-${editing}`)?.focus(), edit(0));
@@ -191,7 +225,7 @@ function GroupMessages({ vhost, name, source, group, writable, replayed }) {
     <td class="number"><a href=${link(["queues", vhost, name], { tab: "messages", from: m.number })}>${m.number}</a></td>
     <td class="line minor">${when(m.published_at)}</td>
     <td class="clipped minor"><code>${m.routing_key}</code></td>
-    <td class="clipped payload"><code>${m.amqp10_body?.text ?? m.payload}</code></td>
+    <td class="clipped payload">${readable(m).encoding === "base64" && html`<${Badge}>base64<//>${" "}`}<code>${readable(m).text}</code></td>
     <td class="number minor">${bytes(m.payload_bytes)}</td>
     <td>${m.state === "unacknowledged" ? html`<${Badge}>unacked<//>` : writable &&
       html`<button type="button" class="quiet" id=${`edit-${m.number}`} aria-label=${`Edit message ${m.number}`} onClick=${() => edit(m.number)}>Edit</button>`}</td>
@@ -199,7 +233,7 @@ function GroupMessages({ vhost, name, source, group, writable, replayed }) {
   const last = list?.at(-1)?.number ?? group.last;
   return html`
     ${editing > 0 && writable && html`<${Editor} key=${editing} source=${source} number=${editing} target=${group.queue} done=${replayed} cancel=${close} />`}
-    <${Section} title=${`Messages: ${group.reason}`} aside=${html`
+    <div class="group-messages" tabindex="-1" ref=${box}><${Section} title=${`Messages: ${group.reason} from ${group.queue}`} aside=${html`
       <button type="button" disabled=${starts.length === 1} onClick=${() => turn(starts.slice(0, -1))}>Previous</button>
       <button type="button" disabled=${last >= group.last} onClick=${() => turn([...starts, last])}>Next</button>`}>
       <${Trouble} error=${error} />
@@ -212,5 +246,5 @@ function GroupMessages({ vhost, name, source, group, writable, replayed }) {
       </table>`}
       ${list?.length === 0 && html`<${Empty}>These messages have left the queue. Count again.<//>`}
       <${Command}>${commandsFor(vhost, name, group).list}<//>
-    <//>`;
+    <//></div>`;
 }

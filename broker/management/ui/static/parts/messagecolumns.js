@@ -1,5 +1,5 @@
 // The columns of the message table: which exist, which the user has chosen, and the panel that chooses them.
-import { html, useState } from "../lib/html.js";
+import { html, useEffect, useState } from "../lib/html.js";
 import { bytes, when } from "../lib/format.js";
 import { jsonFields } from "../lib/jsonfields.js";
 import { State, asText, deathsOf, headersOf, propertiesOf } from "./messagedetails.js";
@@ -9,7 +9,8 @@ import { Badge, Trouble } from "./small.js";
 /**
  * A column's ID is its kind, a colon and its name, such as "header:tenant".
  * @typedef {import("./messagedetails.js").Message} Message
- * @typedef {{id: string, title: string, kind?: string, width: number, number?: boolean, show: (m: Message) => unknown}} Column width is in pixels
+ * @typedef {{id: string, title: string, kind?: string, width: number, least: number, number?: boolean, show: (m: Message) => unknown}} Column
+ *   shrinks from width to least pixels before the table scrolls sideways
  * @typedef {{ids: string[], error?: Error, toggle: (id: string) => void, reset: () => void}} Choice
  */
 
@@ -25,15 +26,15 @@ function line(text, truncated = false) {
 
 /** @type {Record<string, Omit<Column, "id">>} */
 const builtIn = {
-  "message:state": { title: "State", width: 190, show: (m) => html`<${State} m=${m} reason=${m.reason || deathsOf(m)[0]?.reason} />` },
-  "message:published": { title: "Published", width: 165, show: (m) => when(m.published_at) },
-  "message:exchange": { title: "Exchange", width: 130, show: (m) => line(m.exchange || "(default)") },
-  "message:routing_key": { title: "Routing key", width: 140, show: (m) => line(m.routing_key) },
-  "message:size": { title: "Size", width: 72, number: true, show: (m) => bytes(m.payload_bytes) },
-  "message:payload": { title: "Payload", width: 160, show: (m) => html`${readable(m).encoding === "base64" && html`<${Badge}>base64<//>`} ${line(readable(m).text, isTruncated(m))}` },
+  "message:state": { title: "State", width: 190, least: 120, show: (m) => html`<${State} m=${m} reason=${m.reason || deathsOf(m)[0]?.reason} />` },
+  "message:published": { title: "Published", width: 165, least: 150, show: (m) => when(m.published_at) },
+  "message:exchange": { title: "Exchange", width: 130, least: 90, show: (m) => line(m.exchange || "(default)") },
+  "message:routing_key": { title: "Routing key", width: 140, least: 104, show: (m) => line(m.routing_key) },
+  "message:size": { title: "Size", width: 72, least: 72, number: true, show: (m) => bytes(m.payload_bytes) },
+  "message:payload": { title: "Payload", width: 260, least: 170, show: (m) => html`${readable(m).encoding === "base64" && html`<${Badge}>base64<//>`} ${line(readable(m).text, isTruncated(m))}` },
 };
 
-/** This column comes last, and takes the remaining width. */
+/** This column takes the remaining width. */
 export const payloadColumn = "message:payload";
 
 /** @type {WeakMap<Message, Map<string, string>>} */
@@ -67,19 +68,34 @@ function columnOf(id) {
     if (fields.has(name)) return line(asText(fields.get(name)));
     return html`<small>${kind === "JSON" && fields.size > 0 && isTruncated(m) ? "not in the preview" : "–"}</small>`;
   };
-  return { id, title: name || "(empty)", kind, width: 175, show };
+  return { id, title: name || "(empty)", kind, width: 175, least: 105, show };
 }
 
 /** Returns the built-in columns in their fixed order, then the fields in the order in which they were chosen, and then the payload.
- * @param {string[]} ids */
-export function columnsOf(ids) {
+ * On a narrow screen the payload comes first, because only one column fits.
+ * @param {string[]} ids @param {boolean} narrow */
+export function columnsOf(ids, narrow) {
   const fixed = Object.keys(builtIn).filter((id) => ids.includes(id) && id !== payloadColumn);
-  return [...fixed, ...ids.filter((id) => !Object.hasOwn(builtIn, id)), ...ids.filter((id) => id === payloadColumn)].map(columnOf);
+  const others = [...fixed, ...ids.filter((id) => !Object.hasOwn(builtIn, id))];
+  const payload = ids.filter((id) => id === payloadColumn);
+  return (narrow ? [...payload, ...others] : [...others, ...payload]).map(columnOf);
+}
+
+const narrowScreen = matchMedia("(max-width: 760px)");
+
+/** Whether the screen is as narrow as a phone's. The component renders again when that changes. */
+export function useNarrow() {
+  const [, render] = useState();
+  useEffect(() => {
+    narrowScreen.addEventListener("change", render);
+    return () => narrowScreen.removeEventListener("change", render);
+  }, []);
+  return narrowScreen.matches;
 }
 
 /** @param {boolean} stream */
 function defaultColumns(stream) {
-  if (matchMedia("(max-width: 760px)").matches) return [payloadColumn];
+  if (narrowScreen.matches) return [payloadColumn];
   return [...(stream ? [] : ["message:state"]), "message:published", "message:routing_key", "message:size", payloadColumn];
 }
 

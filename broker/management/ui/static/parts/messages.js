@@ -6,6 +6,7 @@ import { count } from "../lib/format.js";
 import { adjust, route } from "../lib/route.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { useWatched } from "../lib/watch.js";
+import { checkDestination } from "./destination.js";
 import { ask, destroy } from "./dialog.js";
 import { Filter, Input, filters } from "./messagefilter.js";
 import { MessageTable } from "./messagetable.js";
@@ -73,6 +74,7 @@ export function Messages({ q, vhost, name, reload }) {
       fields: [{ name: "queue", label: "Destination queue", required: true, autofocus: true }],
       button: "Move",
       command: ({ queue }) => ctl("move_messages", ...meant, queue || "QUEUE"),
+      review: ({ queue }) => checkDestination(where, "move", { ...these(), queue_id: data?.queue_id, to: { queue }, ...(all && { limit: 1 }) }),
       action: ({ queue }, say) => operate("move", say, { to: { queue } }),
     });
   const requeue = () =>
@@ -80,6 +82,7 @@ export function Messages({ q, vhost, name, reload }) {
       title: delayed ? `Release ${what} now` : `Requeue ${what}`,
       text: many + (delayed ? "The messages are routed now, without waiting for the rest of their delay." : letters ? "Dead-lettering is canceled, and the messages return to this queue." : "Each message is republished to the queue that last dead-lettered it."),
       button: delayed ? "Release" : "Requeue", command: ctl("requeue_messages", ...meant), action: (_, say) => operate("requeue", say),
+      review: !delayed && (() => checkDestination(where, "requeue", { ...these(), queue_id: data?.queue_id }, !letters)),
     });
   const remove = () =>
     destroy({ title: `Delete ${what}`, name: all ? `${what} in ${name}` : what, what: many + "Deleted messages are not dead-lettered.", command: ctl("delete_messages", ...meant), action: (_, say) => operate("delete", say) });

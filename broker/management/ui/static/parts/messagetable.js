@@ -3,7 +3,7 @@
 // It is a plain table with a disclosure button in each row, so screen readers keep their table navigation. Only the current row is in the
 // tab order, and the arrow keys move between rows.
 import { html, useLayoutEffect, useMemo, useRef, useState } from "../lib/html.js";
-import { ColumnChooser, columnsOf, payloadColumn, useColumnChoice } from "./messagecolumns.js";
+import { ColumnChooser, columnsOf, payloadColumn, useColumnChoice, useNarrow } from "./messagecolumns.js";
 import { MessageDetails } from "./messagedetails.js";
 
 /**
@@ -91,8 +91,12 @@ function Row({ m, columns, current, enter, open, expand, selection, children }) 
   </tbody>`;
 }
 
-/** @param {{rows: Message[], columns: Column[], stream: boolean, numberWidth: number, selection?: Selection}} props */
-function Head({ rows, columns, stream, numberWidth, selection }) {
+/** @param {{rows: Message[], columns: Column[], stream: boolean, numberWidth: number, minWidth: number, selection?: Selection}} props */
+function Head({ rows, columns, stream, numberWidth, minWidth, selection }) {
+  const range = columns.reduce((sum, c) => sum + c.width - c.least, 0) || 1;
+  /** The columns share the room above the table's minimum width.
+   * @param {Column} c */
+  const widthOf = ({ least, width }) => `clamp(${least}px, ${least}px + (100cqw - ${minWidth}px) * ${(width - least) / range}, ${width}px)`;
   const numbers = rows.map((m) => m.number);
   const selected = numbers.filter((n) => selection?.chosen.has(n)).length;
   const all = selected === rows.length;
@@ -100,7 +104,7 @@ function Head({ rows, columns, stream, numberWidth, selection }) {
     ${selection && html`<td class="tick"><input type="checkbox" aria-label="Select the messages on this page" checked=${all} indeterminate=${selected > 0 && !all}
       onChange=${() => selection.choose((was) => withItems(was, numbers, !all))} /></td>`}
     <th scope="col" style=${{ width: numberWidth + "px" }}>${stream ? "Offset" : "Number"}</th>
-    ${columns.map((c) => html`<th key=${c.id} scope="col" class=${c.number ? "number" : ""} title=${c.kind && c.title} style=${{ width: c.id === payloadColumn ? "" : c.width + "px" }}>
+    ${columns.map((c) => html`<th key=${c.id} scope="col" class=${c.number ? "number" : ""} title=${c.kind && `${c.title} (${c.kind})`} style=${{ width: c.id === payloadColumn ? "" : widthOf(c) }}>
       ${c.title} ${c.kind && html`<small>${c.kind}</small>`}</th>`)}
   </tr></thead>`;
 }
@@ -118,7 +122,8 @@ function Head({ rows, columns, stream, numberWidth, selection }) {
 export function MessageTable({ messages = [], source, stream = false, delayed, tail = false, selection, children }) {
   const root = useRef();
   const choice = useColumnChoice(source, stream);
-  const columns = useMemo(() => columnsOf(choice.ids), [JSON.stringify(choice.ids)]);
+  const narrow = useNarrow();
+  const columns = useMemo(() => columnsOf(choice.ids, narrow), [JSON.stringify(choice.ids), narrow]);
   const [choosing, setChoosing] = useState(false);
   const [expanded, setExpanded] = useState(new Set());
   const [visited, visit] = useState("");
@@ -133,7 +138,7 @@ export function MessageTable({ messages = [], source, stream = false, delayed, t
 
   // The widths are fixed, so that the columns do not shift when other messages arrive.
   const numberWidth = 34 + 10 * Math.max(4, ...rows.map((m) => String(m.number).length));
-  const minWidth = columns.reduce((/** @type {number} */ sum, /** @type {Column} */ c) => sum + c.width, numberWidth + (selection ? 30 : 0));
+  const minWidth = columns.reduce((/** @type {number} */ sum, /** @type {Column} */ c) => sum + c.least, numberWidth + (selection ? 30 : 0));
   const closeChooser = () => (setChoosing(false), root.current.querySelector(".columns").focus());
   return html`<div class="message-table" ref=${root}>
     <div class="tools">
@@ -143,7 +148,7 @@ export function MessageTable({ messages = [], source, stream = false, delayed, t
     ${choosing && html`<${ColumnChooser} id="column-chooser" messages=${rows} choice=${choice} close=${closeChooser} />`}
     ${rows.length > 0 && html`
       <div class="scroll"><table aria-label="Messages" aria-describedby="message-keys" style=${{ minWidth: minWidth + "px" }} onKeyDown=${(/** @type {KeyboardEvent} */ e) => navigate(e, rowsIn(root))}>
-        <${Head} rows=${rows} columns=${columns} stream=${stream} numberWidth=${numberWidth} selection=${selection} />
+        <${Head} rows=${rows} columns=${columns} stream=${stream} numberWidth=${numberWidth} minWidth=${minWidth} selection=${selection} />
         ${rows.map((m) => html`<${Row} key=${keyOf(m)} m=${m} columns=${columns} selection=${selection} current=${m === current} enter=${() => visit(keyOf(m))}
           open=${expanded.has(keyOf(m))} expand=${(/** @type {boolean} */ open) => setExpanded((/** @type {Set<string>} */ was) => withItems(was, [keyOf(m)], open))}>
           <${MessageDetails} m=${m} source=${source} delayed=${delayed} />

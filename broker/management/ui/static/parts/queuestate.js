@@ -1,5 +1,6 @@
 // A queue's state together with the doctor's findings for it. A queue is green only if the doctor has checked it.
-import { html } from "../lib/html.js";
+import { html, useEffect, useState } from "../lib/html.js";
+import { get, path, timeLimit } from "../lib/api.js";
 import { useDiagnosis } from "../lib/diagnosis.js";
 import { refusesPublishes } from "../lib/features.js";
 import { count } from "../lib/format.js";
@@ -81,8 +82,33 @@ export function QueueState({ q, brief }) {
   const state = troubledState(q);
   if (state) return html`${state}${brief && found.length > 0 && html` ${summarize(found)}`}`;
   if (found.length) return brief ? summarize(found) : findingBadge(found, "running");
-  const doubt = doubtAbout(report);
-  return html`<${Badge} is=${doubt ? "unchecked" : "ok"} title=${doubt ? `Not known to be healthy. ${doubt}` : undefined}>running<//>`;
+  return runningBadge(doubtAbout(report));
+}
+
+/** @param {string} doubt */
+const runningBadge = (doubt) => html`<${Badge} is=${doubt ? "unchecked" : "ok"} title=${doubt ? `Not known to be healthy. ${doubt}` : undefined}>running<//>`;
+
+/**
+ * The state of a running super stream, with the findings of its partitions. A list does not name the partitions, so they are read from the
+ * exchange's bindings, and only if a queue in the virtual host has a finding.
+ * @param {{s: {vhost: string, name: string, partitions: number}}} props
+ * @returns {unknown}
+ */
+export function SuperStreamState({ s: { vhost, name, partitions } }) {
+  const report = useDiagnosis();
+  const nearby = (report?.findings ?? []).filter((f) => f.vhost === vhost && f.queue && f.kind !== "queue_paused");
+  const needed = nearby.length > 0;
+  const [{ names, error }, set] = useState({});
+  useEffect(() => {
+    if (!needed) return;
+    get(path("exchanges", vhost, name, "bindings", "source"), timeLimit()).then(
+      (/** @type {{destination: string}[]} */ bindings) => set({ names: new Set(bindings.map((b) => b.destination)) }),
+      (failure) => set({ error: failure }),
+    );
+  }, [needed, partitions, error && report]); // after an error, each new report causes another attempt
+  const found = nearby.filter((f) => names?.has(f.queue));
+  if (found.length) return findingBadge(found, "running");
+  return runningBadge(needed && !names ? error?.message ?? "The check is in progress." : doubtAbout(report));
 }
 
 /**

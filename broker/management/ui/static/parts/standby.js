@@ -52,7 +52,7 @@ const looks = { following: "ok", copying: "warn", switching: "warn" };
  */
 const facts = (s) => [
   ["Role", s.role],
-  ["State", html`<${Badge} is=${looks[s.state] ?? "bad"}>${s.state}<//>`],
+  [s.role === "primary" ? "State of the standby" : "State", html`<${Badge} is=${looks[s.state] ?? "bad"}>${s.state}<//>`],
   ["Other cluster", `${s.peer_name} (${s.peer_urls.join(", ")})`],
   ["Lag", s.state === "diverged" ? "nothing is copied" : s.lag_seconds === null ? "unknown" : duration(1000 * s.lag_seconds)],
   s.max_lag_seconds > 0 && ["Publishers are blocked above", duration(1000 * s.max_lag_seconds) + (s.max_lag_suspended ? " (suspended)" : "")],
