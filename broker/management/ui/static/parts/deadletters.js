@@ -79,7 +79,7 @@ function Outgoing({ q, vhost }) {
     : exchange ? html`the queues that are bound to the exchange <a href=${link(["exchanges", vhost, exchange])}>${exchange}</a>${key && html`, with the routing key <code>${key}</code>`}`
     : key ? html`the queue <a href=${link(["queues", vhost, key], { tab: "dead-letters" })}>${key}</a>`
     : "the queue that each message's routing key names";
-  return html`<p class="wrap">This queue's own dead letters go to ${target}. This tab shows those that have arrived here.</p>`;
+  return html`<p class="wrap">This queue's own dead letters go to ${target}. This tab shows only dead letters that have arrived in this queue.</p>`;
 }
 
 /** @param {{vhost: string, name: string}} props */
