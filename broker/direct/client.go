@@ -200,8 +200,12 @@ func (c *Client) Requeue(to string, m *queue.Message) (routed bool, err error) {
 
 // publish routes p, calls amend, and waits for the confirm.
 func (c *Client) publish(p *core.Publication, amend func()) (routed bool, err error) {
+	route := c.session.Route
+	if c.dryRun {
+		route = c.session.Check // charges no quota
+	}
 	if p.View, err = message.Parse(p.Message.Properties); err == nil {
-		err = c.session.Route(c.ctx, p)
+		err = route(c.ctx, p)
 	}
 	if c.dryRun {
 		return c.endDryRun(p, err)
@@ -242,6 +246,6 @@ func (c *Client) endDryRun(p *core.Publication, err error) (routed bool, _ error
 	case p.Returned():
 		return false, nil
 	}
-	dryrun.Unchecked(c.ctx, "whether the queues accept the messages; a queue can be full or have no leader")
+	dryrun.Unchecked(c.ctx, "whether the quotas and queues accept the messages; a queue can be full or have no leader")
 	return true, nil
 }

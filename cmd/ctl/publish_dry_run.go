@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/cmd/control"
@@ -30,7 +29,7 @@ type publishPreview struct {
 	call    *call
 	checked map[[sha256.Size]byte]bool
 	largest relay.Input // of the payloads up to maxCheckedPayload
-	stopped bool        // the node checks no more messages
+	stopped bool        // the node has no dry runs
 }
 
 // previewPublish checks the messages from next, each of which would be published count times.
@@ -97,10 +96,6 @@ func (p *publishPreview) check(in relay.Input) error {
 	err = c.node.Post(c.ctx, control.Path("exchanges", c.vhost, cmp.Or(m.Exchange, "amq.default"), "publish"), request, &response)
 	var f *failure
 	switch {
-	case refusedWith(err, http.StatusTooManyRequests) != nil: // the real command waits for a quota
-		c.node.Unchecked("the remaining messages, because a quota delays them: " + err.Error())
-		p.stopped = true
-		return nil
 	case err == nil && (response.Routed == nil || *response.Routed):
 		p.stopped = response.Routed == nil
 		return nil
