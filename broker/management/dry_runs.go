@@ -80,6 +80,9 @@ func (d dryRunner) handler(e *api.Endpoint) api.Handler {
 		if errors.Is(err, errChecksPassed) {
 			return api.Done(w, false)
 		}
+		if err != nil && defs.Err() != nil { // an import would blame each of its entries
+			return defs.Err()
+		}
 		return err
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
@@ -17,8 +18,12 @@ import (
 	"github.com/warrenmq/warren/internal/optional/simulator"
 )
 
-// restoredCopies estimates the memory of a topology, as a multiple of the size of its snapshot.
-const restoredCopies = 16
+const (
+	// restoredCopies estimates the memory of a topology, as a multiple of the size of its snapshot.
+	restoredCopies = 16
+	// copyWait limits the wait for the turn and for memory. An import already holds memory, and has a much longer time limit.
+	copyWait = 10 * time.Second
+)
 
 // Source is the read-only part of the cluster's definitions. It may be a simulator.Simulator.
 type Source interface {
@@ -35,6 +40,7 @@ type Definitions struct {
 	mu      sync.RWMutex
 	copied  *topology.Topology
 	account *budget.Account
+	failure error // of takeCopy
 }
 
 // View calls read with the definitions as the commands so far have left them.
@@ -55,10 +61,11 @@ func (d *Definitions) Current(ctx context.Context) error { return d.Source.Curre
 func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.copied == nil {
-		if err := d.takeCopy(ctx); err != nil {
-			return topology.Result{}, err
-		}
+	if d.copied == nil && d.failure == nil {
+		d.failure = d.takeCopy(ctx)
+	}
+	if d.failure != nil {
+		return topology.Result{}, d.failure
 	}
 	if s, ok := d.Source.(simulator.Simulator); ok {
 		return s.Simulate(d.copied, c)
@@ -66,25 +73,51 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 	return d.copied.Apply(c)
 }
 
-// takeCopy charges its memory without waiting, because the request may already hold a reservation.
+// Err returns the reason why the definitions could not be copied, or nil.
+func (d *Definitions) Err() error {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.failure
+}
+
+// takeCopy waits for memory like a request that visits all objects, and then charges the size of the copy.
 func (d *Definitions) takeCopy(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, copyWait)
+	defer cancel()
 	select {
 	case d.Turn <- struct{}{}:
 	case <-ctx.Done():
 		return api.Unavailable(fmt.Errorf("the node is busy with another dry run; try again: %w", ctx.Err()))
 	}
-	var snapshot []byte
-	var level uint64
-	d.Source.View(func(t *topology.Topology) { snapshot, level = t.AppendSnapshot(nil), t.Level() })
-	copied, err := topology.RestoreTopology(snapshot)
-	if err != nil {
-		<-d.Turn
-		return fmt.Errorf("copy the definitions for a dry run: %w", err)
+	account, err := d.Memory.Reserve(ctx, d.Memory.Budget.QueryBytes())
+	if err == nil {
+		d.copied, err = copyOf(d.Source)
 	}
-	copied.SetLevel(level)
-	d.copied, d.account = copied, d.Memory.Budget.Account(budget.Queries, "")
-	d.account.Charge(restoredCopies * int64(len(snapshot)))
+	if err != nil {
+		account.Close()
+		<-d.Turn
+		return err
+	}
+	d.account = account
+	account.Set(restoredCopies * int64(len(d.copied.AppendSnapshot(nil))))
 	return nil
+}
+
+func copyOf(source Source) (copied *topology.Topology, err error) {
+	if s, ok := source.(simulator.Simulator); ok {
+		copied, err = s.Copy()
+	} else {
+		var snapshot []byte
+		source.View(func(t *topology.Topology) { snapshot = t.AppendSnapshot(nil) })
+		copied, err = topology.RestoreTopology(snapshot)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("copy the definitions for a dry run: %w", err)
+	}
+	var level uint64
+	source.View(func(t *topology.Topology) { level = t.Level() })
+	copied.SetLevel(level)
+	return copied, nil
 }
 
 // Close drops the copy.

@@ -67,6 +67,9 @@ func (v *VHosts) withQueueType(c topology.DeclareVHost) topology.DeclareVHost {
 
 var _ simulator.Simulator = (*VHosts)(nil)
 
+// Copy implements simulator.Simulator.
+func (v *VHosts) Copy() (*topology.Topology, error) { return v.Meta.Mirror().Definitions() }
+
 // Simulate implements simulator.Simulator.
 func (v *VHosts) Simulate(t *topology.Topology, c topology.Command) (topology.Result, error) {
 	declare, ok := c.(topology.DeclareVHost)
