@@ -68,7 +68,8 @@ func (s *Server) Joined() { s.joined.Store(true) }
 
 // needsCluster reports whether a request can be served only by a member of a cluster.
 func needsCluster(path string) bool {
-	return !slices.Contains([]string{"/self", "/ready", "/settings", "/plugins", "/stop"}, path) && !strings.HasPrefix(path, "/debug/")
+	return !slices.Contains([]string{"/self", "/ready", "/settings", "/plugins", "/stop", dryrun.Path("/stop")}, path) &&
+		!strings.HasPrefix(path, "/debug/")
 }
 
 // Run serves ln until ctx ends.

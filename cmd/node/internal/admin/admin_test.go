@@ -43,3 +43,14 @@ func TestErrorsOfTheControlSocketHaveCodes(t *testing.T) {
 		}
 	}
 }
+
+func TestDryRunsNeedAClusterOnlyIfTheirCommandsDo(t *testing.T) {
+	s := New(Config{Health: health.New(health.Config{}), Plugins: http.NotFoundHandler(), Logger: slog.New(slog.DiscardHandler)})
+	for path, want := range map[string]int{"/dry-run/stop": http.StatusNoContent, "/dry-run/reload": http.StatusServiceUnavailable} {
+		response := httptest.NewRecorder()
+		s.handler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, path, nil))
+		if response.Code != want || s.Stopped() {
+			t.Errorf("%s: got %d, want %d; stopped: %v", path, response.Code, want, s.Stopped())
+		}
+	}
+}
