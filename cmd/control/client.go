@@ -239,7 +239,8 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 	if err != nil {
 		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
-	if dry && resp.StatusCode == http.StatusNotFound && resp.Header.Get(dryrun.Header) == "" {
+	// A node that has dry runs sets an error code if the path in its URL is wrong.
+	if dry && resp.StatusCode == http.StatusNotFound && resp.Header.Get(dryrun.Header) == "" && resp.Header.Get(errcode.Header) == "" {
 		c.Unchecked("whether the node accepts the request, because it runs an older release")
 		return nil, http.StatusNoContent, nil
 	}

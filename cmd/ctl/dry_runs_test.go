@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func isDryRun(r *http.Request) bool {
@@ -20,7 +22,7 @@ func TestDryRunsPromiseOnlyWhatTheCommandWouldDo(t *testing.T) {
 		dry + "warren/super-streams/%2F/s": refusal, dry + "queues/%2F/q/scheduled/number/1": refusal,
 	}
 	older := map[string]string{ // has no dry_run in its API
-		queue:                                   `{"messages":2}`,
+		queue:                                   `{"messages":2,"messages_ready":2,"consumers":1}`,
 		"GET /api/warren/queues/%2F/q/messages": `{"messages":[{"number":1,"properties":[]},{"number":2,"properties":{"headers":{"x-death":[{}]}}}]}`,
 	}
 	for _, c := range []struct {
@@ -35,6 +37,10 @@ func TestDryRunsPromiseOnlyWhatTheCommandWouldDo(t *testing.T) {
 		{"delete_super_stream s", closed, true, "is a standby"},
 		{"cancel_scheduled q --number 1", closed, true, "is a standby"},
 		{"purge_queue q", older, false, "not checked: whether the node accepts the request, because it runs an older release"},
+		{"delete_queue q --if-empty", older, true, "The queue is not empty"},
+		{"delete_queue q --if-unused", older, true, "The queue is in use"},
+		{"trace_on --formatter json", older, false, `"result":"ok"`},
+		{"add_user u secret --formatter json", older, false, `"status":"ok"`},
 		{"publish q a --count 2", older, false, "because it runs an older release"},
 		{"publish q a", older, false, "because it runs an older release"},
 		{"add_vhost v", older, false, "because it runs an older release"},
@@ -52,5 +58,20 @@ func TestDryRunsPromiseOnlyWhatTheCommandWouldDo(t *testing.T) {
 		if (r.code != 0) != c.fails || changed || !strings.Contains(r.out+r.err, c.output) {
 			t.Errorf("%s: %+v after %q, want %q", c.args, r, f.asked, c.output)
 		}
+	}
+}
+
+// A node responds like this if the path in --url is wrong. Only an older release omits the error code.
+func TestDryRunOfAnUnknownRouteFails(t *testing.T) {
+	dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !isDryRun(r) {
+			new(fake).ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set(errcode.Header, string(errcode.UnknownRoute))
+		http.NotFound(w, r)
+	}))
+	if r := run(t, dir, "add_vhost", "v", "--dry-run"); r.code != exitUnavailable || !strings.Contains(r.err, noRoute) {
+		t.Errorf("got %+v, want %q", r, noRoute)
 	}
 }

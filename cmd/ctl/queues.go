@@ -118,7 +118,7 @@ func deleteQueue(c *call, name string, ifEmpty, ifUnused, force bool) error {
 		return err
 	}
 	if c.dryRun {
-		return previewQueueDeletion(c, name)
+		return previewQueueDeletion(c, name, ifEmpty, ifUnused)
 	}
 	return c.out.message(fmt.Sprintf("Queue was successfully deleted with %d ready messages", queue.Messages))
 }
@@ -135,8 +135,9 @@ type queueCounts struct {
 	VHost       string
 	Messages    *uint64
 	Ready       *uint64 `json:"messages_ready"`
-	Scheduled   uint64  `json:"messages_scheduled"`
-	DeadLetters uint64  `json:"messages_dlx"`
+	Consumers   int
+	Scheduled   uint64 `json:"messages_scheduled"`
+	DeadLetters uint64 `json:"messages_dlx"`
 }
 
 func previewPurge(c *call, name string) error {
@@ -147,10 +148,16 @@ func previewPurge(c *call, name string) error {
 	return c.wouldDo("purge "+reportedMessages(q.Ready)+alsoDeleted(q.Scheduled, 0), row{"selected": q.Ready, "scheduled": q.Scheduled})
 }
 
-func previewQueueDeletion(c *call, name string) error {
+// previewQueueDeletion checks the conditions again, because a node of release 0.4.0 does not check them in a dry run.
+func previewQueueDeletion(c *call, name string, ifEmpty, ifUnused bool) error {
 	var q queueCounts
-	if err := c.node.Get(c.ctx, control.Path("queues", c.vhost, name), &q); err != nil {
+	switch err := c.node.Get(c.ctx, control.Path("queues", c.vhost, name), &q); {
+	case err != nil:
 		return err
+	case ifUnused && q.Consumers > 0:
+		return &failure{code: exitUsage, text: "The queue is in use"}
+	case ifEmpty && q.Ready != nil && *q.Ready > 0:
+		return &failure{code: exitUsage, text: "The queue is not empty"}
 	}
 	return c.wouldDo("delete the queue and "+reportedMessages(q.Messages)+alsoDeleted(q.Scheduled, q.DeadLetters),
 		row{"selected": q.Messages, "scheduled": q.Scheduled, "pending_dead_letters": q.DeadLetters})

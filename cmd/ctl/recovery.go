@@ -112,7 +112,10 @@ func recoveryCommands() []*command {
 				return err
 			}
 			c.out.warn(standaloneRetainedWarning)
-			return c.finished(nil, "Node %s is stopping. Start it again to run it as a single-node cluster.", name)
+			if c.dryRun {
+				return c.wouldDo("stop node "+name+" and convert it to a single-node cluster", nil)
+			}
+			return c.out.result("Node %s is stopping. Start it again to run it as a single-node cluster.", name)
 		},
 	}}
 }

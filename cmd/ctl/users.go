@@ -136,8 +136,11 @@ func addUser(c *call, args []string, hashed bool) error {
 	} else if c.failureOf(err).code != exitNoUser {
 		return err
 	}
-	if err := putUser(c, args[0], u); err != nil || c.dryRun {
-		return c.succeeded(err)
+	if err := putUser(c, args[0], u); err != nil {
+		return err
+	}
+	if c.dryRun {
+		return c.wouldDo("add the user", row{"status": "ok"})
 	}
 	welcome := fmt.Sprintf("Done. Don't forget to grant the user permissions to some virtual hosts! See '%s help set_permissions' to learn more.", c.tool.Program)
 	if c.formatter == "json" {

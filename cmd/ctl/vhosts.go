@@ -180,5 +180,11 @@ func setTracing(c *call, method, verb, state string) error {
 		path += "?node=" + url.QueryEscape(name)
 	}
 	c.out.banner("%s tracing for vhost %q ...", verb, c.vhost)
-	return c.finished(orMissing(c.node.Send(c.ctx, method, path, nil), noVHost(c.vhost)), "Trace %s for vhost %s", state, c.vhost)
+	if err := c.node.Send(c.ctx, method, path, nil); err != nil {
+		return orMissing(err, noVHost(c.vhost))
+	}
+	if c.dryRun {
+		return c.wouldDo("set tracing to "+state+" for vhost "+c.vhost, nil)
+	}
+	return c.out.result("Trace %s for vhost %s", state, c.vhost)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// Header is set in every response to a dry run. A 404 without it means that the node has no dry runs.
+	// Header is set in every response to a dry run. A 404 without it and without an error code means that the node has no dry runs.
 	Header = "Warren-Dry-Run"
 	// UncheckedHeader names a check that the node has left out, as a clause such as "whether the node responds". It can be repeated.
 	UncheckedHeader = "Warren-Not-Checked"
