@@ -53,12 +53,19 @@ func movePath(c *call, queue string) string {
 	return control.Path("warren", "queues", c.vhost, queue, "move")
 }
 
+func moveFailure(c *call, err error, queue string) error {
+	if isMissing(err) && runsOlderRelease(c) {
+		return &failure{code: exitUnavailable, text: "This node runs an older release, which cannot move queues. Upgrade the cluster first."}
+	}
+	return replicaFailure(c, err, queue)
+}
+
 func moveQueue(c *call, queue string, request moveplan.Request, wait bool) error {
 	c.out.banner("Moving queue '%s' in vhost '%s' to node %s ...", queue, c.vhost, request.Node)
 	c.node.Dry = nil // the node runs the checks of a dry run
 	var plan moveplan.Plan
 	if err := c.node.Request(c.ctx, http.MethodPut, movePath(c, queue), request, &plan); err != nil {
-		return replicaFailure(c, err, queue)
+		return moveFailure(c, err, queue)
 	}
 	for _, warning := range plan.Warnings {
 		c.out.warn(warning)
@@ -126,7 +133,7 @@ func awaitMove(c *call, queue string, plan moveplan.Plan) error {
 func cancelMove(c *call, queue string) error {
 	c.out.banner("Canceling the move of queue '%s' in vhost '%s' ...", queue, c.vhost)
 	if err := c.node.Delete(c.ctx, movePath(c, queue), ""); err != nil || c.dryRun {
-		return replicaFailure(c, err, queue)
+		return moveFailure(c, err, queue)
 	}
 	m, err := latestMove(c, queue)
 	switch m.State {

@@ -34,6 +34,23 @@ func TestMoveQueueReportsHowTheMoveEnded(t *testing.T) {
 	}
 }
 
+func TestMoveQueueTellsAnOlderNodeFromAMissingQueue(t *testing.T) {
+	for want, newerRoutes := range map[string]map[string]string{
+		"Upgrade the cluster":     {},
+		"queue 'q' was not found": {"GET /api/warren/queue-settings": "[]"},
+	} {
+		for _, method := range []string{"PUT", "DELETE"} {
+			newerRoutes[method+" /api/warren/queues/%2F/q/move"] = `404 {"error":"Object Not Found","reason":"Not Found"}`
+		}
+		dir := (&fake{answers: newerRoutes}).serve(t)
+		for _, last := range []string{"n2", "--cancel"} {
+			if r := run(t, dir, "move_queue", "q", last); r.code == 0 || !strings.Contains(r.err, want) {
+				t.Errorf("move_queue q %s: %+v, want %q", last, r, want)
+			}
+		}
+	}
+}
+
 func TestMoveColumnShowsProgressOrFailure(t *testing.T) {
 	for want, move := range map[string]any{
 		"":                    nil,

@@ -44,7 +44,7 @@ func previewPolicy(c *call, path string, body any) (previewed bool, err error) {
 	c.node.Dry = nil // the preview is a POST request
 	err = c.node.Post(c.ctx, path, body, &raw)
 	c.node.Dry = dry
-	if isNotFound(err) && lacksPolicyPreviews(c) {
+	if isNotFound(err) && runsOlderRelease(c) {
 		c.out.warn("this node is too old to preview a policy, so the change was not checked and its effect is unknown; upgrade the node")
 		return false, nil
 	}
@@ -62,8 +62,9 @@ func previewPolicy(c *call, path string, body any) (previewed bool, err error) {
 	return true, c.printWithNode(text, row{"result": "ok", "dry_run": true, "message": p.Removal.Summary, "preview": raw})
 }
 
-// lacksPolicyPreviews asks for a route of the same release that names no object, because an older node's 404 does not say what is missing.
-func lacksPolicyPreviews(c *call) bool {
+// runsOlderRelease reports whether the node runs release 0.4.0 or earlier, whose 404 does not say whether the route or the object is
+// missing. It requests a later route that names no object.
+func runsOlderRelease(c *call) bool {
 	return isNotFound(c.node.Get(c.ctx, control.Path("warren", "queue-settings"), new(json.RawMessage)))
 }
 
