@@ -76,6 +76,30 @@ func TestNoDryRunChangesAnything(t *testing.T) {
 	}
 }
 
+func TestDryRunsNeedTheAccessOfTheirRequests(t *testing.T) {
+	w := newWorld(t)
+	w.addUser("tenant", "management")
+	refused := 0
+	for _, e := range w.server.gate.Endpoints() {
+		if e.Method == http.MethodGet || e.Tag <= api.LoggingIn {
+			continue
+		}
+		dry := e.Method + " " + exampleRequest(&e).URL.EscapedPath() + " {}"
+		for _, user := range []string{"", "tenant"} {
+			got, want := w.as(user, dry), w.as(user, strings.Replace(dry, dryrun.Path("/api/"), "/api/", 1))
+			if want.Code != http.StatusUnauthorized {
+				continue
+			}
+			if refused++; got.Code != want.Code || got.Body.String() != want.Body.String() {
+				t.Errorf("%s as %q: %d %s, want %d %s", dry, user, got.Code, got.Body, want.Code, want.Body)
+			}
+		}
+	}
+	if refused < 200 {
+		t.Errorf("only %d requests were refused", refused)
+	}
+}
+
 func TestDryRunOfADeletionChecksItsConditions(t *testing.T) {
 	const deletion = "DELETE /api/warren/dry-run/queues/%2F/q"
 	for _, c := range []struct {
