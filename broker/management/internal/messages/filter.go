@@ -1,21 +1,20 @@
 package messages
 
 import (
-	"github.com/warrenmq/warren/broker/topology"
-
 	"bytes"
 	"errors"
 	"fmt"
-	"github.com/warrenmq/warren/broker/level"
 	"maps"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
 

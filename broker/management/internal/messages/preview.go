@@ -3,12 +3,12 @@ package messages
 import (
 	"cmp"
 	"fmt"
-	"github.com/warrenmq/warren/broker/queue"
 	"net/http"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
