@@ -31,7 +31,7 @@ func TestLargeReadsWaitForMemoryOrGet503(t *testing.T) {
 	for _, request := range []string{
 		"GET /api/queues", "GET /api/channels?page=1", "GET /api/warren/stuck", "GET /api/definitions", "GET /api/queues/%2F/popular",
 		"GET /api/warren/queues/%2F/popular/consumers", `POST /api/definitions {"queues":[]}` + strings.Repeat(" ", 100<<10),
-		"PUT /api/warren/dry-run/vhosts/v {}", `POST /api/warren/dry-run/definitions {"vhosts":[{"name":"v"},{"name":"w"}]}`,
+		"PUT /api/warren/dry-run/vhosts/v {}", `POST /api/warren/dry-run/definitions {"vhosts":[{"name":"v"}]}`,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, memory, other := withoutQueryMemory(t)
