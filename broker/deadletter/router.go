@@ -24,10 +24,10 @@ const targetTimeout = 2 * time.Second
 var errStopped = errors.New("dead-lettering has stopped")
 
 // errUnroutable means that a message is unroutable but must not be dropped.
-var (
-	errUnroutable = errors.New("the message is not routed to any queue")
-	errNoSource   = errors.New("the queue that dead-lettered the message no longer exists")
-)
+var errUnroutable = errors.New("the message is not routed to any queue")
+
+// errNoSource means that a dead letter cannot be requeued.
+var errNoSource = errors.New("the queue that dead-lettered the message no longer exists")
 
 // errAvoided means that a target was skipped because it is known to be full or unresponsive.
 var errAvoided = errors.New("the dead-letter target is full or not responding")
