@@ -193,8 +193,10 @@ $(BIN)/rabbitmq/.made: test/compat/latest/rabbitmq.yaml
 compat-docs: ## generate docs/internals/compatibility.md and docs/protocols/amqp091.md
 	@$(GO) run ./test/compat/matrix docs
 
-pictures: build deps ## retake the screenshots of the management UI in docs/images
-	$(GO) test -tags system,long ./test/page -count=1 -timeout 30m -pictures $(CURDIR)/docs/images
+pictures: build deps ## take screenshots of the management UI in bin/pictures, and update those in docs/images
+	rm -rf '$(BIN)/pictures' && mkdir '$(BIN)/pictures'
+	WARREN_BIN='$(BIN)/warren' $(GO) test -tags system,long ./test/page -count=1 -timeout 30m -pictures '$(BIN)/pictures'
+	cd docs/images && for name in *.png; do cp '$(BIN)'/pictures/$$name . || exit; done
 
 cli-docs: ## generate docs/reference/cli.md
 	@$(GO) run ./cmd/warrenctl help --markdown >docs/reference/cli.md
