@@ -5,7 +5,8 @@
 // on the machine's speed. They miss a scan that allocates nothing, and work that follows the response.
 //
 // The count covers the whole process, so background work can add to it. An operation that exceeds its limit is therefore repeated, at
-// moments when the process is quiet, and its lowest count is used. Real growth is in every repetition.
+// moments when the process is quiet, and its lowest count is used. If it still exceeds its limit, both sites are built and compared
+// once more. Real growth is in every repetition, and in both comparisons.
 //
 // An operation belongs to one of three classes. A route declares its class in api.Route.Cost, and the test reads it from the OpenAPI
 // document, so a new route is checked without a change here. It needs an entry in routes_test.go only if it has a body or special names.

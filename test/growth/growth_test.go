@@ -3,6 +3,8 @@
 package growth
 
 import (
+	"flag"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -20,6 +22,8 @@ var (
 )
 
 const factor = 10
+
+var listCosts = flag.Bool("costs", false, "log the bytes that each operation allocates at both sizes; use it with -v")
 
 // The small site repeats each operation smallRepetitions times. The large site repeats it only while it exceeds its limit.
 const smallRepetitions, largeRepetitions = 4, 60
@@ -75,7 +79,26 @@ func (o *operation) measure(repetitions int, enough uint64) uint64 {
 
 // TestCostsGrowAsDeclared must not run in parallel with another test, because it counts the allocations of the whole process.
 func TestCostsGrowAsDeclared(t *testing.T) {
-	small := make(map[string]uint64)
+	suspects := compareSites(t)
+	for _, name := range slices.Sorted(maps.Keys(suspects)) {
+		t.Logf("first comparison: %s", suspects[name])
+	}
+	if len(suspects) == 0 || t.Failed() {
+		return
+	}
+	// A count at the small site can be too low, when work that normally overlaps the operation happens to follow it. No number of
+	// repetitions at the large site makes up for that, so both sites are built again.
+	again := compareSites(t)
+	for _, name := range slices.Sorted(maps.Keys(suspects)) {
+		if excess, confirmed := again[name]; confirmed {
+			t.Error(excess)
+		}
+	}
+}
+
+// compareSites measures each operation at both sizes. It returns a description of each one that exceeds its limit, by name.
+func compareSites(t *testing.T) map[string]string {
+	small, excesses := make(map[string]uint64), make(map[string]string)
 	visit(t, smallSize, func(t *testing.T, o *operation, repeatable bool) {
 		repetitions := 1
 		if repeatable {
@@ -86,7 +109,7 @@ func TestCostsGrowAsDeclared(t *testing.T) {
 		}
 	})
 	if t.Failed() {
-		return
+		return nil
 	}
 	visit(t, factor*smallSize, func(t *testing.T, o *operation, repeatable bool) {
 		before, known := small[o.name]
@@ -99,15 +122,18 @@ func TestCostsGrowAsDeclared(t *testing.T) {
 			repetitions = largeRepetitions
 		}
 		bytes := o.measure(repetitions, limit)
-		t.Logf("%-8s %9d %9d  %s", o.class, before, bytes, o.name)
+		if *listCosts {
+			t.Logf("%-8s %9d %9d  %s", o.class, before, bytes, o.name)
+		}
 		if bytes > limit {
-			t.Errorf("%s has the class %s, but allocates %d bytes at %d objects and %d at %d, or %d for each added object",
+			excesses[o.name] = fmt.Sprintf("%s has the class %s, but allocates %d bytes at %d objects and %d at %d, or %d for each added object",
 				o.name, o.class, before, smallSize, bytes, factor*smallSize, (bytes-before)/added)
 		}
 	})
 	if len(small) > 0 && !t.Failed() {
 		t.Errorf("these operations did not run at the large site: %v", slices.Sorted(maps.Keys(small)))
 	}
+	return excesses
 }
 
 // visit builds a site, and passes each operation to check, in the same order at every size.
