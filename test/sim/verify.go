@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -53,10 +54,13 @@ func (c *Cluster) hashes() (hashes map[uint64]uint64, ok bool) {
 // cluster and its definitions.
 func (c *Cluster) VerifyReplicas() map[uint64]uint64 {
 	var hashes map[uint64]uint64
-	c.Await(10*time.Second, "all replicas have equal states", func() (ok bool) {
+	equal := c.Await(10*time.Second, "all replicas have equal states", func() (ok bool) {
 		hashes, ok = c.hashes()
 		return ok
 	})
+	if !equal {
+		c.reportUnequalReplicas()
+	}
 	c.Await(5*time.Second, "all nodes know the same cluster, groups and queues", func() bool {
 		views := make([]string, len(c.Machines))
 		for i, m := range c.Machines {
@@ -67,6 +71,45 @@ func (c *Cluster) VerifyReplicas() map[uint64]uint64 {
 		return len(slices.Compact(views)) == 1 && views[0] != ""
 	})
 	return hashes
+}
+
+// reportUnequalReplicas lists the groups whose replicas differ. Their applied indexes tell a lagging replica from a divergent one.
+func (c *Cluster) reportUnequalReplicas() {
+	digests := make(map[uint64][]group.Digest)
+	for _, m := range c.Machines {
+		n := m.Node()
+		if n == nil {
+			c.failure("%s is not running", m.Name)
+			continue
+		}
+		for _, g := range n.Replicas() {
+			digests[g.ID()] = append(digests[g.ID()], g.Digest())
+		}
+	}
+	for id, all := range digests {
+		if slices.ContainsFunc(all, func(d group.Digest) bool { return d.Hash != all[0].Hash }) {
+			c.failure("the replicas of group %d differ: %+v", id, all)
+		}
+	}
+}
+
+// transactionsFinished reports whether no leader has a prepared transaction or a decision left. A leader removes its last decisions
+// seconds after their commit, which writes to the log of every participant.
+func (c *Cluster) transactionsFinished() bool {
+	unfinished := 0
+	for _, m := range c.Machines {
+		n := m.Node()
+		if n == nil {
+			return false
+		}
+		self := n.Status().ID
+		for _, g := range n.Replicas() {
+			if g.Leader() == self {
+				g.Locked(func(s *queue.State) { unfinished += s.PreparedCount() + len(maps.Collect(s.TxDecisions())) })
+			}
+		}
+	}
+	return unfinished == 0
 }
 
 // definitions formats the cluster state on which all nodes must agree.
