@@ -73,6 +73,14 @@ await test("oldest_sorts_by_ready_and_unacknowledged_messages", "queues?sort=nam
   await page.locator("tbody tr:nth-child(2)", { hasText: "orders.europe.25" }).waitFor();
 });
 
+await test("a_column_keeps_the_focus_when_another_appears", "queues", async (page) => {
+  await button(page, "Oldest").focus();
+  await api("PUT", "permissions/%2F/clerk", all);
+  await page.locator("th", { hasText: "Virtual host" }).waitFor();
+  await api("DELETE", "permissions/%2F/clerk");
+  assert.equal(await page.evaluate(() => document.activeElement.textContent), "Oldest");
+}, { user: "clerk" });
+
 await test("chosen_columns_are_remembered", "queues", async (page) => {
   await button(page, "Columns").click();
   const columns = page.getByRole("group", { name: "Columns" });

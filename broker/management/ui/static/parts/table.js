@@ -51,13 +51,13 @@ export function Listing({ source, columns: all, id, actions = [], empty = "No it
       <table>
         <thead><tr>
           ${actions.length > 0 && html`<th class="tick"><input type="checkbox" aria-label="Select all on this page" checked=${rows.length > 0 && chosen.length === rows.length} onChange=${(e) => tick(new Set(e.target.checked ? rows.map(id) : []))} /></th>`}
-          ${columns.map((c) => html`<th class=${kind(c)} aria-sort=${q.sort === c.key && c.key ? (q.down ? "descending" : "ascending") : undefined}>
+          ${columns.map((c) => html`<th key=${c.name} class=${kind(c)} aria-sort=${q.sort === c.key && c.key ? (q.down ? "descending" : "ascending") : undefined}>
             ${c.key ? html`<button type="button" class="sort" onClick=${() => sort(c)}>${c.name}<span aria-hidden="true">${q.sort === c.key ? (q.down ? "▾" : "▴") : ""}</span></button>` : c.name}</th>`)}
         </tr></thead>
         <tbody>
           ${rows.map((r) => html`<tr key=${id ? id(r) : undefined}>
             ${actions.length > 0 && html`<td class="tick"><input type="checkbox" aria-label="Select ${id(r)}" checked=${ticked.has(id(r))} onChange=${(e) => tick((was) => { const s = new Set(was); e.target.checked ? s.add(id(r)) : s.delete(id(r)); return s; })} /></td>`}
-            ${columns.map((c) => html`<td class=${kind(c)} data-label=${c.name}>${cell(c, r, reload)}</td>`)}
+            ${columns.map((c) => html`<td key=${c.name} class=${kind(c)} data-label=${c.name}>${cell(c, r, reload)}</td>`)}
           </tr>`)}
         </tbody>
       </table>
