@@ -96,6 +96,15 @@ await test("a_gap_in_the_last_day_is_drawn_as_a_gap", "", async (page) => {
   return route.fulfill({ json: { queue_totals: { messages_backlog_details: series((i) => 500 + 10 * i) }, message_stats: { publish_details: series((i) => 12 * 1800 * i) } } });
 }));
 
+await test("a_single_sample_between_gaps_is_drawn", "", async (page) => {
+  await page.getByLabel("Time range").selectOption("Last day");
+  await draws(page, 1, /^\.{40,}#{1,3}\.{30,}#*\.*$/);
+}, (page) => page.route(/api\/overview\?.*lengths_age=86400/, (route) => {
+  const last = Math.floor(Date.now() / 1_800_000) * 1_800_000;
+  const only = (timestamp) => ({ samples: [{ timestamp, sample: 500 }] });
+  return route.fulfill({ json: { queue_totals: { messages_backlog_details: only(last - 24 * 1_800_000) }, message_stats: { publish_details: only(last) } } });
+}));
+
 await test("a_failed_report_is_unknown", "", async (page) => {
   await page.locator(".verdict .badge.ok", { hasText: "healthy" }).waitFor();
   await page.route(/api\/warren\/stuck/, (route) => route.fulfill({ status: 503, json: { reason: "no leader" } }));

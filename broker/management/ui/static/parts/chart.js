@@ -17,6 +17,10 @@ function colour(name) {
 
 const whole = Array.from({ length: 15 }, (_, i) => [1, 2, 5].map((n) => n * 10 ** i)).flat(); // steps of an axis whose numbers have no parts
 
+/** Returns the indexes of the samples that no line reaches, because both neighbors are unknown. They are drawn as dots.
+ * @param {{data: (number | null)[][]}} plot @param {number} series @returns {number[]} */
+const isolated = ({ data }, series) => data[series].flatMap((v, i, all) => (v !== null && (all[i - 1] ?? all[i + 1] ?? null) === null ? [i] : []));
+
 /** Selects the time range of a page's charts, among those that the node's sample retention policy ("global" or "basic") covers. */
 export function TimeRange({ retention }) {
   const ages = cluster.value.overview?.sample_retention_policies?.[retention];
@@ -45,7 +49,7 @@ export function Chart({ title, past, lines, format = compact, now }) {
           cursor: { drag: { x: false, y: false }, y: false },
           scales: { x: { range: (_, __, to) => [to - past.range.age, to] }, y: { range: (_, __, most) => [0, Math.max(1, most * 1.1)] } },
           axes: [{ ...axis, space: 70, size: 26, values: (_, ticks) => ticks.map((t) => new Date(t * 1000).toTimeString().slice(0, past.range.age < 3600 ? 8 : 5)) }, { ...axis, size: 54, incrs: format(0.4) === format(0) ? whole : undefined, values: (_, ticks) => ticks.map((v) => format(v)) }],
-          series: [{}, ...lines.map(([, label, c]) => ({ label, stroke: colour(c), width: 1.75, points: { show: false } }))],
+          series: [{}, ...lines.map(([, label, c]) => ({ label, stroke: colour(c), width: 1.75, points: { show: false, filter: isolated, size: 4, fill: colour(c) } }))],
         },
         table(),
         box.current,
