@@ -48,6 +48,9 @@ func (e *Engine) newRuntime(s *queue.State, sq *queue.Queue) *queueRuntime {
 		seen = min(seen, last)
 	}
 	q.msgs = tracker.New(&e.trackerEnv, q, sq, &q.settings, seen)
+	if q.arriving > 0 {
+		q.msgs.Since = e.cfg.Clock.Now()
+	}
 	q.msgs.Excess = e.excess[q.id]
 	q.deadLetters = dlx.New(&e.deadLetterEnv, q, q.id, &q.settings)
 	q.sync(sq)

@@ -75,3 +75,27 @@ func TestAHeldQueueForwardsItsDeadLettersBeforeItIsDeleted(t *testing.T) {
 		})
 	})
 }
+
+// The leader of the group where the queue arrives has been running for longer than the delay.
+func TestAMoveRestartsRetryDelays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := retrying(queue.RetryAll)
+		r := newQueue(t, settings)
+		time.Sleep(time.Minute)
+		r.publish("1", "2")
+		at, o := r.connect("a", subscription(1, consumer(1)))
+		o.take()
+		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
+		o.take()
+		time.Sleep(900 * time.Millisecond)
+		must(t, r.engine.Hold(t.Context(), q1, 1))
+		must(t, r.engine.Relocate(t.Context(), queue.Relocate{Queue: q1, Number: 1, Step: queue.Arrive}, queue.Revise{Queue: q1, Settings: settings}))
+		synctest.Wait()
+		_, o = r.connect("b", subscription(1, consumer(9)))
+		want(t, "the message that was not requeued", o.take(), "1:subscribed <nil>", "1:2*")
+		time.Sleep(999 * time.Millisecond)
+		want(t, "during the delay", o.take())
+		time.Sleep(time.Millisecond)
+		want(t, "after the delay", o.take(), "1:1*")
+	})
+}

@@ -161,10 +161,10 @@ func (q *Queue) RetryAt(it *queue.Item) time.Time {
 	case waits && until != untilVerified:
 		return time.Unix(0, until)
 	case q.Taken(it.Seq):
-	case m != nil && m.NotBefore > q.env.Since.UnixMilli():
+	case m != nil && m.NotBefore > q.Since.UnixMilli():
 		at = time.UnixMilli(m.NotBefore)
 	case q.mayBeDelayed(it):
-		at = q.env.Since.Add(q.settings.RetryDelay(q.id, it))
+		at = q.Since.Add(q.settings.RetryDelay(q.id, it))
 	}
 	if !at.After(q.env.Now()) {
 		return time.Time{}

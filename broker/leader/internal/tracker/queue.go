@@ -73,7 +73,8 @@ type Queue struct {
 	// Stalled is set by the dispatcher while a consumer waits for messages that cannot be delivered yet. To keep those messages for the
 	// consumer, the length limit is suspended, and new messages may outlive their TTL by ExpiryGrace.
 	Stalled bool
-	Excess  *Excess // nil for most queues
+	Excess  *Excess   // nil for most queues
+	Since   time.Time // when this leader took the queue over: Env.Since, or later if the queue has moved here
 
 	env        *Env
 	host       Host
@@ -100,7 +101,7 @@ type Queue struct {
 // New starts tracking sq. Earlier leaders may have delivered messages up to seenBefore. The caller must keep settings
 // up to date, and call Sync and Observe before any other method.
 func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBefore uint64) *Queue {
-	q := &Queue{env: env, host: host, id: sq.ID(), settings: settings, Mark: Mark{delivered: seenBefore, seenBefore: seenBefore}}
+	q := &Queue{Since: env.Since, env: env, host: host, id: sq.ID(), settings: settings, Mark: Mark{delivered: seenBefore, seenBefore: seenBefore}}
 	q.settled = sq.NextSeq() - 1 - sq.Messages()
 	q.passNext = sq.NextSeq()
 	q.expiry.fresh = sq.NextSeq() // existing messages get no ExpiryGrace, because no consumer was waiting for them

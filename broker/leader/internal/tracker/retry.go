@@ -10,7 +10,7 @@ import (
 )
 
 // retries tracks requeued messages during their retry delay. The log does not record when a delay began, so a new
-// leader restarts the delay when it takes over. A retry can therefore be late, but never early.
+// leader restarts the delay when it takes over, also after a move. A retry can therefore be late, but never early.
 type retries struct {
 	until map[uint64]int64 // maps sequence numbers to due times in Unix nanoseconds
 	due   seqs.Heap[retry] // ordered by due time; may contain stale entries
@@ -88,7 +88,7 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 	if q.holdOverdue(it) {
 		return true
 	}
-	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // the consumer's requested delay had not ended when this leader started, so it still applies
+	if m := it.Modification; m != nil && m.NotBefore > q.Since.UnixMilli() { // the consumer's requested delay had not ended when this leader started, so it still applies
 		waits := m.NotBefore > q.env.Now().UnixMilli()
 		if waits {
 			q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
@@ -98,7 +98,7 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 	if it.Returned == 0 || !q.mayBeDelayed(it) {
 		return false
 	}
-	until := q.env.Since.Add(q.settings.RetryDelay(q.id, it))
+	until := q.Since.Add(q.settings.RetryDelay(q.id, it))
 	if !until.After(q.env.Now()) {
 		return false
 	}
