@@ -24,6 +24,9 @@ const (
 	leaseIdle = 10 * time.Second
 	// offlineAfter is how long requests to the meta leader must fail before AwaitUnlessOffline stops waiting for a lease.
 	offlineAfter = 1500 * time.Millisecond
+	// renewalOverdue is the time after which a pending renewal is reported as failing. Its error can take twice ApplyTimeout to arrive,
+	// because it first waits for the barrier in flight.
+	renewalOverdue = 3 * time.Second
 )
 
 // Lease lets a node use its own copy of the metadata without a round trip.
@@ -39,9 +42,10 @@ type Lease struct {
 	until    atomic.Int64 // expiry time of the lease, relative to the origin field
 	used     atomic.Bool  // whether the lease was used since the last renewal
 	waiters  atomic.Int32
-	failing  atomic.Bool // the last renewal failed
-	stuck    atomic.Bool // the last two renewals failed
-	declined atomic.Bool // set if the last read barrier did not request a lease; see readBarrier.declinesLease
+	renewing atomic.Pointer[time.Time] // when the pending renewal began; nil if there is none
+	failing  atomic.Bool               // the last renewal failed
+	stuck    atomic.Bool               // the last two renewals failed
+	declined atomic.Bool               // set if the last read barrier did not request a lease; see readBarrier.declinesLease
 	wake     chan struct{}
 	visible  func(ctx context.Context, vhost string) error
 
@@ -137,6 +141,12 @@ func (l *Lease) leaderFailed(took time.Duration) {
 	}
 }
 
+// isFailing reports whether the last renewal failed, or the pending one is overdue.
+func (l *Lease) isFailing() bool {
+	began := l.renewing.Load()
+	return l.failing.Load() || (began != nil && time.Since(*began) >= renewalOverdue)
+}
+
 // resume wakes the renewal loop if it is idle.
 func (l *Lease) resume() {
 	l.used.Store(true)
@@ -163,6 +173,7 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 			}
 			continue
 		}
+		l.renewing.Store(new(time.Now()))
 		err := barrier(ctx)
 		l.stuck.Store(err != nil && l.failing.Load())
 		switch failed := l.failing.Swap(err != nil); {
@@ -171,6 +182,7 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 		case err == nil && failed:
 			log.Info("metadata lease renewed")
 		}
+		l.renewing.Store(nil)
 		wait.Sleep(ctx, time.Duration(l.until.Load())-leaseTerm+leaseRenewal-time.Since(l.origin))
 		if l.declined.Load() && l.waiters.Load() == 0 { // there is no lease to renew, so wait for the next request
 			select {

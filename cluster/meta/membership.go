@@ -367,7 +367,7 @@ type Status struct {
 // Status returns this node's view of the group.
 func (m *membership) Status() Status {
 	s := Status{ClusterID: m.bootstrap.clusterID(), Level: m.local.Level(), Leader: m.node.Leader(),
-		Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost(), LeaseFailing: m.lease.failing.Load()}
+		Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost(), LeaseFailing: m.lease.isFailing()}
 	if s.Leader != "" && s.Leader != m.cfg.Self.ID && (m.lease.stuck.Load() || m.cfg.unreachable(s.Leader)) { // an idle node attempts no renewal
 		s.LeaseFailing, s.LeaderUnusable = true, true
 	}

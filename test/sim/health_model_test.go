@@ -74,3 +74,26 @@ func TestEveryNodeReportsTheSameHealth(t *testing.T) {
 		awaitFindings(t, c, "", 1)
 	})
 }
+
+// The node's heartbeats and queue groups still work, so only the pending renewal of its metadata lease shows that it confirms nothing.
+func TestANodeWhoseMetadataLagsIsReportedBeforeTheRenewalTimesOut(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		home := metaFollower(c)
+		lagging, other := c.Machines[home], c.Machines[c.other(home)]
+		durable(c, "q", c.other(home))
+		awaitFindings(t, c, "", 1)
+		s := c.Publisher("client", lagging)
+		s.PublishTo("q", "1")
+		s.AwaitConfirms(time.Second)
+
+		c.lagMetadata(lagging, 20*time.Second)
+		mustCall(t, other, http.MethodPut, "/api/vhosts/new", "", http.StatusCreated, nil)
+		s.PublishTo("q", "2")
+		time.Sleep(3500 * time.Millisecond)
+		if body := other.request(http.MethodGet, "/api/warren/cluster", "").Body.String(); !strings.Contains(body, `"node_not_serving"`) {
+			t.Errorf("the delayed confirms are not reported: %s", body)
+		}
+		awaitFindings(t, c, "", 1)
+		s.AwaitConfirms(time.Second)
+	})
+}
