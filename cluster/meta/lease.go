@@ -24,8 +24,8 @@ const (
 	leaseIdle = 10 * time.Second
 	// offlineAfter is how long requests to the meta leader must fail before AwaitUnlessOffline stops waiting for a lease.
 	offlineAfter = 1500 * time.Millisecond
-	// renewalOverdue is the time after which a pending renewal is reported as failing. Its error can take twice ApplyTimeout to arrive,
-	// because it first waits for the barrier in flight.
+	// renewalOverdue is the time after which a pending renewal is reported as failing. A renewal can take twice ApplyTimeout to
+	// fail, because it first waits for the barrier in flight.
 	renewalOverdue = 3 * time.Second
 )
 
@@ -173,7 +173,8 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 			}
 			continue
 		}
-		l.renewing.Store(new(time.Now()))
+		began := time.Now()
+		l.renewing.Store(&began)
 		err := barrier(ctx)
 		l.stuck.Store(err != nil && l.failing.Load())
 		switch failed := l.failing.Swap(err != nil); {
@@ -181,6 +182,8 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 			log.Warn("metadata lease cannot be renewed; this node delays confirms and rejects declares until it catches up with a majority", "error", err)
 		case err == nil && failed:
 			log.Info("metadata lease renewed")
+		case err == nil && time.Since(began) >= renewalOverdue:
+			log.Warn("metadata lease was renewed late; this node delayed confirms meanwhile", "took", time.Since(began))
 		}
 		l.renewing.Store(nil)
 		wait.Sleep(ctx, time.Duration(l.until.Load())-leaseTerm+leaseRenewal-time.Since(l.origin))

@@ -86,7 +86,7 @@ func TestANodeWhoseMetadataLagsIsReportedBeforeTheRenewalTimesOut(t *testing.T) 
 		s.PublishTo("q", "1")
 		s.AwaitConfirms(time.Second)
 
-		c.lagMetadata(lagging, 20*time.Second)
+		c.lagMetadata(lagging, 5*time.Second)
 		mustCall(t, other, http.MethodPut, "/api/vhosts/new", "", http.StatusCreated, nil)
 		s.PublishTo("q", "2")
 		time.Sleep(3500 * time.Millisecond)
@@ -95,5 +95,8 @@ func TestANodeWhoseMetadataLagsIsReportedBeforeTheRenewalTimesOut(t *testing.T) 
 		}
 		awaitFindings(t, c, "", 1)
 		s.AwaitConfirms(time.Second)
+		if !strings.Contains(c.log.String(), "metadata lease was renewed late") {
+			t.Error("the delay is not logged")
+		}
 	})
 }
