@@ -322,7 +322,7 @@ func (k *campaign) drain(ctx context.Context) {
 	if !empty {
 		k.c.failure("messages left: %v, error: %v", depths, err)
 	}
-	k.c.Await(10*time.Second, "all transactions are finished", k.c.transactionsFinished)
+	k.c.Await(catchUpTime, "all transactions are finished", k.c.transactionsFinished)
 	k.c.VerifyReplicas()
 }
 

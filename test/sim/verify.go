@@ -94,7 +94,7 @@ func (c *Cluster) reportUnequalReplicas() {
 }
 
 // transactionsFinished reports whether no leader has a prepared transaction or a decision left. A leader removes its last decisions
-// seconds after their commit, which writes to the log of every participant.
+// seconds after their commit. The removal writes to the log of every participant.
 func (c *Cluster) transactionsFinished() bool {
 	unfinished := 0
 	for _, m := range c.Machines {
@@ -104,7 +104,10 @@ func (c *Cluster) transactionsFinished() bool {
 		}
 		self := n.Status().ID
 		for _, g := range n.Replicas() {
-			if g.Leader() == self {
+			switch g.Leader() {
+			case "":
+				return false
+			case self:
 				g.Locked(func(s *queue.State) { unfinished += s.PreparedCount() + len(maps.Collect(s.TxDecisions())) })
 			}
 		}
