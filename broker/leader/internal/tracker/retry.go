@@ -10,7 +10,7 @@ import (
 )
 
 // retries tracks requeued messages during their retry delay. The log does not record when a delay began, so a new
-// leader restarts the delay when it takes over, also after a move. A retry can therefore be late, but never early.
+// leader restarts the delay when it takes over or the queue moves. A retry is then late, but never early. A backup has no delays.
 type retries struct {
 	until map[uint64]int64 // maps sequence numbers to due times in Unix nanoseconds
 	due   seqs.Heap[retry] // ordered by due time; may contain stale entries
@@ -88,7 +88,7 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 	if q.holdOverdue(it) {
 		return true
 	}
-	if m := it.Modification; m != nil && m.NotBefore > q.Since.UnixMilli() { // the consumer's requested delay had not ended when this leader started, so it still applies
+	if m := it.Modification; m != nil && m.NotBefore > q.Since.UnixMilli() { // the consumer's requested delay had not ended when this leader took over, so it still applies
 		waits := m.NotBefore > q.env.Now().UnixMilli()
 		if waits {
 			q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
