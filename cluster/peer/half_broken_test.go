@@ -309,8 +309,15 @@ func TestLeaderThatGetsNoLargePacketsIsDeposedIfOnlyOneFollowerSendsAny(t *testi
 		var filter sizeFilter
 		leader, followers := stableCluster(t, newFirewall(), withTLS(t), filter.option)
 		filter.Store(&sizeLimit{write: 8500, applies: func(_, to string) bool { return to == host(leader) }})
-		go followers[0].conns.find(leader.id).exercise(t.Context())
-		await(t, "another leader", 8*time.Second, func() bool {
+		began := time.Now()
+		go func() {
+			if echo(t.Context(), followers[0].conns.find(leader.id).grpc, probeBytes) == nil {
+				t.Error("a large request has reached the leader")
+			}
+		}()
+		// Raft's random timers take up to 3 s from here.
+		await(t, "the other follower ignores the leader", 5*time.Second, func() bool { return followers[1].conns.unusable(leader.id) })
+		await(t, "another leader", 8*time.Second-time.Since(began), func() bool {
 			return followers[0].raft.State() == raft.Leader || followers[1].raft.State() == raft.Leader
 		})
 	})

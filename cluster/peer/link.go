@@ -46,7 +46,7 @@ type link struct {
 	cause    error         // the error that took the link down
 	waiting  []*beat
 	alarms   uint32 // this node's resource alarms, sent with every message
-	urgent   bool   // whether the alarms have changed, so that the next message must be sent without delay
+	urgent   bool   // whether the next message must be sent without delay, as when the alarms have changed
 	number   uint64
 	inFlight []beatBatch // batches awaiting a response, oldest first
 	slow     *time.Timer // fires when the oldest batch in flight is overdue
@@ -199,6 +199,14 @@ func (l *link) setAlarms(alarms uint32) {
 	wait.Signal(l.wake)
 }
 
+// sendNow sends the next message without delay, even if it is empty.
+func (l *link) sendNow() {
+	l.mu.Lock()
+	l.urgent = true
+	l.mu.Unlock()
+	wait.Signal(l.wake)
+}
+
 type linkStream = grpc.BidiStreamingClient[pb.RaftBeats, pb.RaftBeatAnswers]
 
 // run sends heartbeats and receives responses until the gRPC stream fails. It drops the connection if the peer stops responding.
@@ -275,7 +283,7 @@ func (l *link) untilPing() time.Duration {
 	return min(pingInterval, linkTimeout-time.Since(l.inFlight[0].sent))
 }
 
-// untilDeparture returns the time until the next heartbeat batch is due. It is due at once if this node's resource alarms have changed.
+// untilDeparture returns the time until the next heartbeat batch is due. It is due at once if it is urgent.
 func (l *link) untilDeparture() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -125,7 +125,9 @@ func (c *conn) probe(ctx context.Context, path string, timeout time.Duration) er
 }
 
 // exercise sends a probe's data over the link's own connection. If the path drops it, the link stalls, as it would with a real request.
+// A keepalive follows the data, so that the stall does not go unnoticed for a pingInterval.
 func (c *conn) exercise(ctx context.Context) {
+	defer time.AfterFunc(retryPause, c.link.sendNow).Stop()
 	switch err := echo(ctx, c.grpc, probeBytes); status.Code(err) {
 	case codes.Unavailable, codes.Canceled, codes.DeadlineExceeded:
 		c.conns.cfg.Logger.Debug("test request to peer failed", "peer", c.id, "error", err)
