@@ -193,7 +193,7 @@ func (s *session) rebuild(f *flight, choose func(i int, to []queue.ID) ([]queue.
 		return nil
 	}
 	ordinals := b.Ordinals()
-	part.batch = b.Seal(queue.Session{}, 0)
+	part.batch = sealUnnumbered(&b)
 	part.arrival, part.memory = arrivals(&b, ordinals), reservation{bytes: part.bytes}
 	s.e.publishing.charge(part.bytes)
 	s.unconfirmed.overdraw(part.bytes)

@@ -125,7 +125,7 @@ func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, 
 	f.receipts, f.bytes = receipts, f.bytes-bytes
 	if len(receipts) > 0 {
 		ordinals := rest.Ordinals()
-		f.batch = rest.Seal(queue.Session{}, 0) // the caller assigns the sequence number
+		f.batch = sealUnnumbered(&rest)
 		f.arrival = arrivals(&rest, ordinals)
 	}
 	return failed, bytes

@@ -186,6 +186,10 @@ func (s *session) seal() {
 	s.sealed = append(s.sealed, f)
 }
 
+// sealUnnumbered closes a batch that gets its session and number from queue.Renumber before it is sent. It may be split again before that,
+// so its placeholder number is not 0, which does not decode.
+func sealUnnumbered(b *queue.Builder) []byte { return b.Seal(queue.Session{}, 1) }
+
 // release gives a finished batch's memory back to the budget.
 func (s *session) release(f *flight) {
 	s.e.publishing.release(f.memory)
