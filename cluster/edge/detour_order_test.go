@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"errors"
 	"fmt"
 	"math/rand"
 	"slices"
@@ -14,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// One voided batch can name several held queues, and a message can have both held and served queues.
+// One voided batch can name several held queues, and a message can be routed to both held and available queues.
 func TestPublishesToSeveralHeldQueuesAreStoredOnceAndInOrder(t *testing.T) {
 	for s := *seed; s < *seed+20; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { publishThroughHolds(t, s) }) })
@@ -89,10 +90,38 @@ func publishThroughHolds(t *testing.T, seed int64) {
 			t.Errorf("message %d was confirmed %d times", tag, n)
 		}
 	}
+	synctest.Wait()
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	for target, s := range e.sessions {
+		if n := s.unconfirmed.taken(); n != 0 {
+			t.Errorf("the session of %+v still counts %d unconfirmed bytes", target, n)
+		}
+	}
 	for _, id := range queues {
 		if got := storedBodies(t, log, id); !slices.Equal(got, want[id]) {
 			t.Errorf("queue %d has %v, want %v", id, got, want[id])
 		}
+	}
+}
+
+// The end of a detour appends its batches behind newer ones.
+func TestOldBatchBehindANewOneIsAwaitedAndTimesOut(t *testing.T) {
+	s, result := newSession(newEdge(t, &local{}), Target{Group: 1}), make(publishResult, 1)
+	cutoff := time.Now()
+	s.flights = []*flight{
+		{begun: cutoff.Add(time.Second)},
+		{begun: cutoff.Add(-time.Second), receipts: []confirm.Receipt{{Confirms: result, MayFail: true}}},
+	}
+	if !s.hasPublishesUpTo(cutoff) {
+		t.Error("the old batch is not awaited")
+	}
+	if s.hasPublishesUpTo(cutoff.Add(-time.Minute)) {
+		t.Error("later batches are awaited")
+	}
+	s.failTimedOut(cutoff)
+	if len(result) == 0 || !errors.Is(<-result, ErrUnanswered) {
+		t.Error("the old batch has not timed out")
 	}
 }
 

@@ -2,6 +2,7 @@ package edge
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -49,11 +50,6 @@ func (l Leaders) Flush(ctx context.Context, id queue.ID) error {
 func (s *session) hasPublishesUpTo(t time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	oldest := s.begun
-	if len(s.flights) > 0 {
-		oldest = s.flights[0].begun
-	} else if len(s.sealed) > 0 {
-		oldest = s.sealed[0].begun
-	}
-	return s.busy() && !oldest.After(t)
+	old := func(f *flight) bool { return !f.begun.After(t) } // the end of a detour can put old batches behind newer ones
+	return slices.ContainsFunc(s.flights, old) || slices.ContainsFunc(s.sealed, old) || (s.builder.Len() > 0 && !s.begun.After(t))
 }

@@ -27,7 +27,8 @@ func (e *Edge) expirePublishes() {
 }
 
 // failTimedOut fails messages that arrived before the given time, if the target has had no reachable leader since then. Nothing times out
-// while a leader is reachable, because that leader may just be waiting for free space.
+// while a leader is reachable, because that leader may just be waiting for free space. The exception is a moving queue's
+// parked session, which never has a leader: a move may be stuck, so its messages time out by their age alone.
 //
 // A message fails only if its publisher can be notified (Receipt.MayFail). An unsent message is dropped, so republishing it creates no
 // duplicate. A sent message is reported as failed but stays in flight, because it may already be stored. A publish that is blocked by the
@@ -41,7 +42,7 @@ func (s *session) failTimedOut(before time.Time) {
 	var failed []confirm.Receipt
 	for _, f := range s.flights {
 		if f.begun.After(before) {
-			break
+			continue
 		}
 		for i, r := range f.receipts {
 			if r.MayFail {
@@ -54,7 +55,9 @@ func (s *session) failTimedOut(before time.Time) {
 	news := len(failed) > 0 && !s.silent
 	s.silent = s.silent || news
 	s.mu.Unlock()
-	if news {
+	if news && s.target.parked != 0 {
+		s.e.logger.Warn("queue is moving to another group; nacking publishes", "queue", s.target.parked, "group", s.target.Group, "after", s.e.cfg.PublishTimeout)
+	} else if news {
 		s.e.logger.Warn("queue group has no reachable leader; nacking publishes", "group", s.target.Group, "after", s.e.cfg.PublishTimeout)
 	}
 	s.unconfirmed.failWaiters(before)

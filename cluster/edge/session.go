@@ -186,8 +186,8 @@ func (s *session) seal() {
 	s.sealed = append(s.sealed, f)
 }
 
-// sealUnnumbered closes a batch that gets its session and number from queue.Renumber before it is sent. It may be split again before that,
-// so its placeholder number is not 0, which does not decode.
+// sealUnnumbered closes a batch with a placeholder session and number, which queue.Renumber must replace before the batch is sent. The
+// number is 1 because session.extract may decode the batch first, and queue.Decode rejects 0.
 func sealUnnumbered(b *queue.Builder) []byte { return b.Seal(queue.Session{}, 1) }
 
 // release gives a finished batch's memory back to the budget.
