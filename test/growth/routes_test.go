@@ -89,21 +89,21 @@ var recipes = []recipe{
 
 	{match: `^(PUT|DELETE) /api/queues/\{vhost\}/\{queue\}$`, names: "queue=scratch", body: `{"durable":true}`},
 	{match: `^(PUT|DELETE) /api/exchanges/\{vhost\}/\{exchange\}$`, names: "exchange=scratch", body: `{"type":"direct"}`},
-	{match: `/contents$`, names: "queue=work", prepare: (*site).addWork},
+	{match: `/contents$`, names: "queue=tasks", prepare: (*site).addTask},
 	{match: `/get$`, names: "queue=backlog", body: `{"ackmode":"ack_requeue_true","count":1,"encoding":"auto"}`},
 	{match: `/publish$`, body: `{"routing_key":"backlog","properties":{},"payload":"","payload_encoding":"string"}`},
-	{match: `/route$`, names: "exchange=amq.topic", query: "routing_key=work.now"},
+	{match: `/route$`, names: "exchange=amq.topic", query: "routing_key=tasks.now"},
 	{match: `^GET /api/warren/messages/`, query: "message_id=absent"},
 	{match: `^GET /api/warren/queues/.*/messages$`, names: "queue=backlog", query: "limit=5"},
 	{match: `/messages/deaths$`, names: "queue=backlog", query: "limit=5"},
 	// The queue has no such message. An edit reads and publishes one message, like the routes above.
 	{match: `/messages/edit$`, names: "queue=backlog", body: `{"number":1,"published_at":1}`, refused: 404},
-	{match: `/queues/.*/messages/move$`, names: "queue=work", body: selection + `,"to":{"queue":"backlog"}}`, prepare: (*site).addWork},
-	{match: `/queues/.*/messages/`, names: "queue=work", body: selection + `}`, prepare: (*site).addWork},
+	{match: `/queues/.*/messages/move$`, names: "queue=tasks", body: selection + `,"to":{"queue":"backlog"}}`, prepare: (*site).addTask},
+	{match: `/queues/.*/messages/`, names: "queue=tasks", body: selection + `}`, prepare: (*site).addTask},
 	{match: `^POST /api/warren/exchanges/.*/move$`, names: "exchange=delays", body: selection + `,"to":{"queue":"backlog"}}`, prepare: (*site).addDelayed},
 	{match: `/warren/exchanges/.*/messages`, names: "exchange=delays", body: selection + `}`, prepare: (*site).addDelayed},
 	{match: `/exchanges/.*/scheduled`, names: "exchange=delays", body: later, prepare: (*site).addDelayed},
-	{match: `/queues/.*/scheduled`, names: "queue=work", body: later, prepare: (*site).addScheduled},
+	{match: `/queues/.*/scheduled`, names: "queue=tasks", body: later, prepare: (*site).addScheduled},
 
 	{match: `^POST /api/bindings/.*/q/`, body: `{"routing_key":"scratch"}`},
 	{match: `^POST /api/bindings/.*/e/\{destination`, names: "destination=amq.fanout", body: `{"routing_key":"scratch"}`},
@@ -134,7 +134,7 @@ var recipes = []recipe{
 	{match: `^(PUT|DELETE) /api/permissions/`, names: "vhost=v0", body: `{` + everything + `}`},
 	{match: `^(PUT|DELETE) /api/topic-permissions/`, names: "vhost=v0", body: `{"exchange":"probe","write":".*","read":".*"}`},
 	{match: `^(PUT|DELETE) .*-limits/`, names: "name=max-connections", body: `{"value":100000}`},
-	{match: `^(PUT|DELETE) .*policies/`, names: "name=scratch", body: `{"pattern":"^work$","definition":{"max-length":1000}}`},
+	{match: `^(PUT|DELETE) .*policies/`, names: "name=scratch", body: `{"pattern":"^tasks$","definition":{"max-length":1000}}`},
 	{match: `^POST .*policies/`, body: `{"pattern":"","definition":{"max-length":1}}`},
 	{match: `^(PUT|DELETE) /api/parameters/`, names: "name=scratch", body: `{"value":{"uri":"amqp://127.0.0.1:1"}}`},
 	{match: `^(PUT|DELETE) /api/global-parameters/`, names: "name=scratch", body: `{"value":1}`},
@@ -150,9 +150,9 @@ func requests(request string) func(*site) { return func(s *site) { s.do(request,
 // attempts returns a preparation that may find its work done. If it fails otherwise, so does the measured request.
 func attempts(request string) func(*site) { return func(s *site) { s.send(request, io.Discard) } }
 
-func (s *site) addWork() {
-	s.must(s.channel.QueueBind("work", "k", "amq.direct", false, nil))
-	s.do("DELETE /api/queues/%2F/work/contents", nil)
+func (s *site) addTask() {
+	s.must(s.channel.QueueBind("tasks", "k", "amq.direct", false, nil))
+	s.do("DELETE /api/queues/%2F/tasks/contents", nil)
 	s.publish(s.channel, "amq.direct", "k", amqp.Publishing{}, 1)
 }
 
@@ -161,7 +161,7 @@ func (s *site) addDelayed() {
 }
 
 func (s *site) addScheduled() {
-	s.schedule("/api/queues/%2F/work", "", "work", amqp.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()})
+	s.schedule("/api/queues/%2F/tasks", "", "tasks", amqp.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()})
 }
 
 // schedule leaves exactly one scheduled message in a queue or exchange.

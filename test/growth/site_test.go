@@ -312,7 +312,7 @@ const probes = `{
 	"parameters": [{"vhost":"/","component":"federation-upstream","name":"probe","value":{"uri":"amqp://127.0.0.1:1"}}],
 	"policies": [{"vhost":"/","name":"probe","pattern":"^probe$","apply-to":"queues","definition":{"max-length":1000}}],
 	"queues": [
-		{"vhost":"/","name":"probe","durable":true}, {"vhost":"/","name":"work","durable":true},
+		{"vhost":"/","name":"probe","durable":true}, {"vhost":"/","name":"tasks","durable":true},
 		{"vhost":"/","name":"probe-stream","durable":true,"arguments":{"x-queue-type":"stream"}}
 	],
 	"exchanges": [
@@ -321,7 +321,7 @@ const probes = `{
 	],
 	"bindings": [
 		{"vhost":"/","source":"probe","destination":"probe","destination_type":"queue","routing_key":"k"},
-		{"vhost":"/","source":"delays","destination":"work","destination_type":"queue","routing_key":"k"},
+		{"vhost":"/","source":"delays","destination":"tasks","destination_type":"queue","routing_key":"k"},
 		{"vhost":"/","source":"probe","destination":"amq.fanout","destination_type":"exchange","routing_key":"k"}
 	]
 }`
