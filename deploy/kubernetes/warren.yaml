@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/component: broker
     app.kubernetes.io/part-of: warren
     app.kubernetes.io/managed-by: kubectl
@@ -22,7 +22,7 @@ metadata:
   labels:
     app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/component: broker
     app.kubernetes.io/part-of: warren
     app.kubernetes.io/managed-by: kubectl
@@ -41,7 +41,7 @@ metadata:
   labels:
     app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/component: broker
     app.kubernetes.io/part-of: warren
     app.kubernetes.io/managed-by: kubectl
@@ -76,7 +76,7 @@ metadata:
   labels:
     app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/component: broker
     app.kubernetes.io/part-of: warren
     app.kubernetes.io/managed-by: kubectl
@@ -99,7 +99,7 @@ metadata:
   labels:
     app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/component: broker
     app.kubernetes.io/part-of: warren
     app.kubernetes.io/managed-by: kubectl
@@ -123,7 +123,7 @@ metadata:
   labels:
     app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/component: broker
     app.kubernetes.io/part-of: warren
     app.kubernetes.io/managed-by: kubectl
@@ -143,7 +143,7 @@ spec:
       labels:
         app.kubernetes.io/name: warren
         app.kubernetes.io/instance: warren
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/component: broker
         app.kubernetes.io/part-of: warren
         app.kubernetes.io/managed-by: kubectl
@@ -174,7 +174,7 @@ spec:
               app.kubernetes.io/instance: warren
       containers:
         - name: warren
-          image: build-it-first.invalid/warren:0.5.0
+          image: build-it-first.invalid/warren:0.6.0
           imagePullPolicy: IfNotPresent
           args: [server, --config, /etc/warren/warren.conf]
           env:

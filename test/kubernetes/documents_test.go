@@ -65,10 +65,10 @@ func TestDeploymentGuideCommands(t *testing.T) {
 	clients.goOn(ctx, t, "three nodes")
 	withOptions(ctx, t, install)
 
-	run(ctx, t, root, strings.ReplaceAll(image, "0.5.0", "0.6.0"))
+	run(ctx, t, root, strings.ReplaceAll(image, "0.6.0", "0.7.0"))
 	run(ctx, t, root, newer+`
 		kubectl rollout status statefulset/warren --timeout 5m
-		kubectl get pods --selector app.kubernetes.io/name=warren --output jsonpath='{.items[*].spec.containers[0].image}' | grep -oF :0.6.0 | wc -l | grep 3`)
+		kubectl get pods --selector app.kubernetes.io/name=warren --output jsonpath='{.items[*].spec.containers[0].image}' | grep -oF :0.7.0 | wc -l | grep 3`)
 	clients.goOn(ctx, t, "a newer version")
 	certificate := certified(ctx, t, secret)
 	// Rolling restart, with resource requests that fit three 2-core machines.
