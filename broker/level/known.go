@@ -3,4 +3,4 @@
 package level
 
 // Known is the highest level that this version supports.
-const Known = Sixth
+const Known = Seventh

@@ -30,11 +30,14 @@ const Fourth = 4
 // Fifth adds the warm standby, tiered streams and segment format 2. It was released in 0.4.0, so its state and its rules must not change.
 const Fifth = 5
 
-// Sixth is the level of 0.5.0. It is not released yet, so new state can be added to it. docs/internals/membership.md lists its changes.
+// Sixth adds job queues and the moves of queues. It was released in 0.5.0, so its state and its rules must not change.
 const Sixth = 6
 
+// Seventh is the level of 0.6.0. It is not released yet, so new state can be added to it. docs/internals/membership.md lists its changes.
+const Seventh = 7
+
 // Trial is a test-only level above the newest real level. It is supported only with the build tag "nextlevel".
-const Trial = Sixth + 1
+const Trial = Seventh + 1
 
 // Require returns an error if the cluster's level is lower than the level that the feature needs.
 func Require(feature string, needed, cluster uint64) error {

@@ -12,7 +12,7 @@ import (
 )
 
 // Number is the number of the release that this source belongs to. deploy/release reads this line.
-const Number = "0.5.0"
+const Number = "0.6.0"
 
 const (
 	unknownCommit = "unknown-commit"
