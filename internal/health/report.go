@@ -1,5 +1,7 @@
 package health
 
+import "time"
+
 // Report is what a node says about itself. Nodes exchange it as JSON, so its fields must keep their names and meanings.
 type Report struct {
 	Waiting           string `json:"waiting,omitempty"` // what the node's startup waits for, as a noun phrase; "" once the node has started
@@ -39,6 +41,8 @@ type Report struct {
 	// ClaimedBy has the name and address of a running node of another cluster, which is missing a member with this node's name.
 	ClaimedBy string `json:"claimed_by,omitempty"`
 
+	Reverts []Revert `json:"reverts,omitempty"` // those of the last day, oldest first
+
 	// The stream segment files that the node keeps until an operator deletes them.
 	SetAsideFiles uint64 `json:"set_aside_files,omitempty"`
 	SetAsideBytes uint64 `json:"set_aside_bytes,omitempty"`
@@ -50,6 +54,16 @@ type Report struct {
 
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`
+}
+
+// Revert is one sign that a disk has gone back in time.
+type Revert struct {
+	Cause string    `json:"cause"` // in snake_case; programs may rely on it
+	At    time.Time `json:"at"`
+	VHost string    `json:"vhost,omitempty"`
+	Queue string    `json:"queue,omitempty"`
+	What  string    `json:"what"` // what was found, and what Warren did about it; a clause without a final period
+	Loss  string    `json:"loss"` // what may have been lost; a noun phrase
 }
 
 // Throttling describes the effect of a cgroup's CPU quota.

@@ -184,7 +184,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 			shared := []string{
 				"internal/wait", "internal/backoff", "internal/unresponsive", "internal/varint", "internal/lineage", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
 				"internal/errcode", "internal/setting", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
-				"internal/optional", "internal/dryrun", "internal/consume", "internal/queuelog",
+				"internal/optional", "internal/revert", "internal/dryrun", "internal/consume", "internal/queuelog",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true

@@ -30,8 +30,9 @@ const maxPerKind = 100
 // Facts is the input of Diagnose.
 type Facts struct {
 	Cluster    Cluster
-	OnlyHealth bool    // leave out the findings about the cluster that the health model does not count
-	Queues     []Queue // the queues that may be in trouble, worst first
+	OnlyHealth bool     // leave out the findings about the cluster that the health model does not count
+	Queues     []Queue  // the queues that may be in trouble, worst first
+	VHosts     []string // those that the report covers
 	Targets    []MissingTarget
 	Unroutable []Unroutable // from nodes of release 0.3.0; the others report Refusals
 	Blocked    []Client     // publishers that an alarm or a quota blocks
@@ -131,7 +132,7 @@ func (f *Facts) beyondHealth() []Finding {
 	if f.OnlyHealth {
 		return nil
 	}
-	return append(f.Cluster.fullHTTPPorts(), f.Cluster.leftovers()...)
+	return slices.Concat(f.Cluster.fullHTTPPorts(), f.Cluster.leftovers(), f.reverts())
 }
 
 func (f *Facts) splitSilenced(all []Finding) (found, silenced []Finding) {

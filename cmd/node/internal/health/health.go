@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	model "github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 var errBehind = errors.New("some replicas on this node have not caught up or are not voters yet, or a queue group has no leader")
@@ -49,6 +50,7 @@ type Config struct {
 	Claim                  *bucketclaim.Ownership // nil without an object store
 	Certificates           Certificates
 	Links                  *Links
+	Reverts                *revert.Record
 	Throttling             func() *model.Throttling
 	GoneAddresses          func() []string
 	OpenFileLimit          uint64 // see model.Report
@@ -108,7 +110,7 @@ func (c *Checker) FullReport() model.Report {
 	}
 	r.Links, r.OtherSecret = c.cfg.Links.report(slices.DeleteFunc(ids, c.cfg.Meta.Replaced)), c.cfg.Links.Members.OtherSecret()
 	r.Throttling, r.OutOfFiles, r.GoneAddresses = c.cfg.Throttling(), outOfFiles(), c.cfg.GoneAddresses()
-	r.FullHTTP = c.cfg.Endpoints.FullHTTP()
+	r.FullHTTP, r.Reverts = c.cfg.Endpoints.FullHTTP(), c.cfg.Reverts.Events()
 	return r
 }
 

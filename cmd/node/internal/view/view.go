@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // Components holds a node's cluster components. The components call each other through a View, so create the View first, from an empty
@@ -27,6 +28,7 @@ type Components struct {
 	Liveness   *cluster.Liveness
 	Engines    *cluster.Engines
 	Host       *group.Host
+	Reverts    *revert.Record
 }
 
 // View is a node's view of its cluster.

@@ -1,0 +1,33 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// reverts reports the signs that a disk has gone back in time. The health model does not count them, because they are over.
+func (f *Facts) reverts() (found []Finding) {
+	for _, n := range f.Cluster.Health.Nodes {
+		if n.Report == nil {
+			continue
+		}
+		for _, e := range n.Report.Reverts {
+			if e.Queue != "" && !slices.Contains(f.VHosts, e.VHost) {
+				continue
+			}
+			subject := "data"
+			if e.Queue != "" {
+				subject = fmt.Sprintf("the data of queue %q in vhost %q", e.Queue, e.VHost)
+			}
+			found = append(found, Finding{
+				Kind: "disk_reverted", Severity: Warning, Node: n.Name, Cause: e.Cause, VHost: e.VHost, Queue: e.Queue,
+				Summary:  fmt.Sprintf("Node %s found that %s has gone back in time, as after a restored disk snapshot", n.Name, subject),
+				Evidence: []string{"At " + e.At.UTC().Format(time.RFC3339) + ", " + e.What + ".", "Possible loss: " + e.Loss + "."},
+				Remedy: "If messages or definitions are missing, publish or declare them again. If no disk was restored, check the storage. " +
+					"This finding ends after a day, or when the node restarts.",
+			})
+		}
+	}
+	return found
+}
