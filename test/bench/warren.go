@@ -12,7 +12,7 @@ import (
 
 // Warren returns a broker that runs Warren with the given options.
 func Warren(id, title, version string, o cluster.Options, listeners Listeners) Broker {
-	o.Protocols, o.Packing = listeners != AMQPOnly, true
+	o.Protocols = listeners != AMQPOnly
 	switch listeners {
 	case WithStreams: // turn the other protocols off again
 		o.Env = append(slices.Clip(o.Env),

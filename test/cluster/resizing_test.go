@@ -142,7 +142,7 @@ func (m *manual) start(ctx context.Context, n *Node, command string) {
 
 func (m *manual) shell(ctx context.Context, n *Node, command string) {
 	sh := exec.CommandContext(ctx, "bash", "-c", command)
-	sh.Env = append(environment(), "WARREN_DATA="+n.Dir, "PATH="+m.bin+":"+os.Getenv("PATH"))
+	sh.Env = append(Environment(), "WARREN_DATA="+n.Dir, "PATH="+m.bin+":"+os.Getenv("PATH"))
 	out, err := sh.CombinedOutput()
 	if err != nil {
 		m.t.Fatalf("%s on %s: %v\n%s", command, n.Name, err, out)

@@ -45,7 +45,7 @@ func (w *Warren) followRunbook(ctx context.Context, t *testing.T, n *Node, comma
 	paths := strings.NewReplacer("/etc/warren", n.configDir(), "/var/lib/warren", n.Dir)
 	shell := exec.CommandContext(ctx, "bash", "-ec", prelude+paths.Replace(commands))
 	var output strings.Builder
-	shell.Env, shell.Stderr, shell.WaitDelay = append(environment(), "BINARY="+w.binary, "WARREN_DATA="+n.Dir), &output, time.Second
+	shell.Env, shell.Stderr, shell.WaitDelay = append(Environment(), "BINARY="+w.binary, "WARREN_DATA="+n.Dir), &output, time.Second
 	done, err := shell.StdinPipe()
 	must(t, err)
 	actions, err := shell.StdoutPipe()

@@ -98,7 +98,7 @@ func (w *Warren) script(ctx context.Context, t *testing.T, n *Node, commands str
 
 func (w *Warren) control(ctx context.Context, n *Node, command string) (string, error) {
 	cmd := exec.CommandContext(ctx, w.binary, append([]string{"--data", n.Dir}, strings.Fields(command)...)...)
-	cmd.Args[0], cmd.Env = "rabbitmqctl", environment()
+	cmd.Args[0], cmd.Env = "rabbitmqctl", Environment()
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -19,7 +19,7 @@ import (
 // pollEvery is the shortest interval for polling node status. A long wait polls less often, because each poll costs the nodes CPU time.
 const pollEvery = 20 * time.Millisecond
 
-// Options customizes a cluster. The default is three nodes.
+// Options customizes a cluster. The default is three nodes with the server's default settings.
 type Options struct {
 	Size   int      // number of nodes; default 3
 	Secret string   // --secret; "" = none
@@ -28,8 +28,9 @@ type Options struct {
 	Binary string   // the warren executable; defaults to the result of Binary()
 	// Protocols turns on STOMP, MQTT, WebSocket and the stream protocol, on free ports.
 	Protocols bool
-	// Packing keeps the server's defaults for packing and balancing. Otherwise each new queue joins the emptiest group, and stays there.
-	Packing bool
+	// Spread turns off packing and balancing, so that each new queue joins the emptiest group, and stays there. It is only for a test that
+	// needs its queues in different groups.
+	Spread bool
 }
 
 // Warren is a cluster of Warren nodes.
@@ -123,13 +124,13 @@ func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 			return nil, err
 		}
 	}
-	if !w.Opts.Packing {
+	if w.Opts.Spread {
 		env = append(env, "WARREN_QUEUES_PER_GROUP=0", "WARREN_BALANCE_QUEUES=false") // earlier releases would refuse the flags
 	}
 	return &Node{
 		Name: name, AMQP: addrs[0], HTTP: addrs[2], Metrics: addrs[3], Protocols: protocols, Dir: dir, Log: log, readyLine: readyLine,
 		argv: append(argv, w.Opts.Args...),
-		env:  slices.Concat(environment(), env, w.Opts.Env),
+		env:  slices.Concat(Environment(), env, w.Opts.Env),
 	}, nil
 }
 
@@ -292,8 +293,8 @@ func (w *Warren) byID(all []Status, id string) *Node {
 	return nil
 }
 
-// environment returns this process's environment. It removes Warren's variables, so that they do not affect the nodes.
-func environment() []string {
+// Environment returns this process's environment. It removes Warren's variables, so that they do not affect the nodes.
+func Environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WARREN_") })
 }
 

@@ -42,7 +42,8 @@ func churnDefinitions(ctx context.Context, r *run) error {
 	case r.short:
 		count, warm = redeclaredShort, warmUpShort
 	}
-	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
+	options := cluster.Options{Spread: true} // the warm-up must reach every group
+	return withCluster(ctx, r, options, func(w *cluster.Warren) error {
 		fresh, err := collected(ctx, w)
 		if err != nil {
 			return err

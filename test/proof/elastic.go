@@ -39,7 +39,8 @@ type elasticRun struct {
 
 // elastic adds nodes, restarts every node, replaces a disk and removes nodes. The only allowed effect on clients is a lost connection.
 func elastic(ctx context.Context, r *run) error {
-	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) (err error) {
+	options := cluster.Options{Spread: true} // with packing, a new node gets no share of the idle queues
+	return withCluster(ctx, r, options, func(w *cluster.Warren) (err error) {
 		e := &elasticRun{run: r, w: w}
 		defer e.finish(&err)
 		return e.all(ctx)

@@ -37,7 +37,8 @@ func lists(ctx context.Context, r *run) error {
 	case r.short:
 		count, patience = listedShort, busyFactor
 	}
-	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
+	options := cluster.Options{Spread: true} // no queue may move during the measurement; see define
+	return withCluster(ctx, r, options, func(w *cluster.Warren) error {
 		var some, others fleet
 		for i := range count {
 			part := &others

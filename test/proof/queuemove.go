@@ -29,7 +29,7 @@ const (
 // queueMove moves a queue with a backlog while clients use it. The -n flag sets the number of messages, in thousands.
 func queueMove(ctx context.Context, r *run) error {
 	count := r.size(moveMessages, moveShort, 1000)
-	options := cluster.Options{Packing: true, Env: []string{"WARREN_BALANCE_QUEUES=false"}} // packing puts both queues in one group
+	options := cluster.Options{Env: []string{"WARREN_BALANCE_QUEUES=false"}} // the requested move must be the only one
 	return withCluster(ctx, r, options, func(w *cluster.Warren) error {
 		m := &moveRun{run: r, w: w, moving: pump{queue: "moving", size: moveBody, window: 4000}, neighbor: pump{queue: "neighbor", size: moveBody, window: 4000}}
 		if err := m.declareQueues(ctx); err != nil {
