@@ -31,7 +31,8 @@ func TestReleasedRoutesFieldsAndMetricsExist(t *testing.T) {
 		old := startSample(t, released, released.level)
 		compare := func(kind string, collect func(*testing.T, sample) names, samples []string, level4Samples ...string) {
 			t.Run(kind, func(t *testing.T) {
-				samples = slices.Concat(samples, released.since(level.Fourth, level4Samples...), released.since(level.Fifth, level5Samples[kind]...))
+				samples = slices.Concat(samples, released.since(level.Fourth, level4Samples...), released.since(level.Fifth, level5Samples[kind]...),
+					released.since(level.Sixth, level6Samples[kind]...))
 				var want names
 				eventually(t, func() error { // retry, because some fields appear only after the node has sampled its statistics
 					want = collect(t, old)
@@ -79,6 +80,13 @@ var level5Samples = map[string][]string{
 	"HTTP responses": {"GET /api/standby: .recovery_point", "GET /api/queues: [].message_bytes_remote"},
 	"metrics":        {"/metrics: warren_standby_state{state}"},
 	"command output": {"standby_status: .lag_seconds"},
+}
+
+var level6Samples = map[string][]string{
+	"OpenAPI":        {"PUT /api/warren/queues/{}/{}/move request .replicas", "GET /api/warren/moves 200 [].copied_bytes"},
+	"HTTP responses": {"GET /api/queues: [].move.to_group", "GET /api/queues: [].fair_key", "GET /api/queues: [].max_unacked"},
+	"metrics":        {"/metrics: warren_queues_moving"},
+	"command output": {"list_queues with all columns: [].pinned"},
 }
 
 const sampleFixture fixture = "sample"

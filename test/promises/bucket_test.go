@@ -22,17 +22,24 @@ import (
 // bucket serves the S3 requests of tiered streams from memory. Unlike SeaweedFS, it starts at once and needs no installation, so these
 // tests are never skipped. test/objectstore checks the client against a real store.
 type bucket struct {
+	endpoint string
+
 	mu      sync.Mutex
 	objects map[string][]byte
 }
+
+const bucketURL = "s3://bucket/prefix"
+
+var bucketCredentials = []string{"AWS_ACCESS_KEY_ID=test-key", "AWS_SECRET_ACCESS_KEY=test-secret", "AWS_SESSION_TOKEN=", "AWS_REGION=us-east-1"}
 
 // addBucket starts a bucket, and makes it the object store of a cluster.
 func addBucket(t *testing.T, o *cluster.Options) *bucket {
 	b := &bucket{objects: make(map[string][]byte)}
 	server := httptest.NewServer(b)
 	t.Cleanup(server.Close)
-	o.Args = append(o.Args, "--object-store", "s3://bucket/prefix", "--object-store-endpoint", server.URL)
-	o.Env = append(o.Env, "AWS_ACCESS_KEY_ID=test-key", "AWS_SECRET_ACCESS_KEY=test-secret", "AWS_SESSION_TOKEN=", "AWS_REGION=us-east-1")
+	b.endpoint = server.URL
+	o.Args = append(o.Args, "--object-store", bucketURL, "--object-store-endpoint", server.URL)
+	o.Env = append(o.Env, bucketCredentials...)
 	return b
 }
 

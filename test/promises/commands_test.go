@@ -18,7 +18,7 @@ var rabbitTools = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queu
 // These are the released aliases and hidden names. They must be listed here, because shell completion omits them.
 var (
 	hiddenCommands = []string{"warren config reference", "warren rabbitmq-server", "warrenctl list_node_auth_attempts", "warrenctl give_up_messages"}
-	hiddenFlags    = map[string][]string{"warrenctl help": {"--markdown"}, "warrenctl status": {"-l", "--longnames", "--print-stacktrace", "--erlang-cookie", "--rabbitmq-home", "--script-name", "--file", "--printer", "--data-dir", "--mnesia-dir"}, "warren server": {"--detached"}}
+	hiddenFlags    = map[string][]string{"warrenctl help": {"--markdown"}, "warrenctl status": {"-l", "--longnames", "--print-stacktrace", "--erlang-cookie", "--rabbitmq-home", "--script-name", "--file", "--printer", "--data-dir", "--mnesia-dir"}, "warren server": {"--detached", "--erlang-arguments"}}
 )
 
 // The test gets command and flag names from the released binary's shell completion, and checks that the current binary accepts them. The
@@ -59,6 +59,7 @@ func TestReleasedCommandsAndFlagsExist(t *testing.T) {
 		want.require(t, append(released.since(level.Fourth, "warren server --stream-listen", "warrenctl tail", "rabbitmq-streams add_super_stream"),
 			"warren server --seeds", "warren log verify", "warrenctl list_queues -p", "warrenctl plugins list --enabled", "rabbitmq-queues grow")...)
 		check(t, want.lacks(released.since(level.Fifth, "warren server --object-store", "warrenctl follow --max-lag", "warrenctl remove_node")))
+		check(t, want.lacks(released.since(level.Sixth, "warren server --queues-per-group", "warrenctl move_queue --replicas", "warrenctl failback")))
 		check(t, want.missing(got))
 	})
 }

@@ -3,7 +3,7 @@
 //   - a data directory written by the release opens with all its contents (data_test.go),
 //   - a backup taken by the release is restored (backup_test.go),
 //   - a cluster upgrades from it one node at a time under load (upgrade_test.go),
-//   - the objects of its tiered streams stay readable under their keys (tiering_test.go),
+//   - the objects of its tiered streams stay readable under their keys, and can be restored from the bucket alone (tiering_test.go),
 //   - a primary and its standby upgrade from it one cluster at a time (standby_test.go),
 //   - its commands, flags, settings, environment variables, HTTP routes, JSON fields, metrics and
 //     Helm values still exist (commands_test.go, settings_test.go, api_test.go,

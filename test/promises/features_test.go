@@ -17,7 +17,7 @@ import (
 )
 
 // fixtureLevel is the highest cluster level whose features the test data uses.
-const fixtureLevel = level.Fifth
+const fixtureLevel = level.Sixth
 
 // features is a virtual host with test data for the features added from cluster level 2 on. The node needs the options of featureCluster.
 type features struct {
@@ -33,9 +33,12 @@ func (f fixture) features(t *testing.T, n *cluster.Node, clusterLevel uint64) fe
 	return features{t: t, node: n, vhost: f.name("features"), level: clusterLevel}
 }
 
-// featureCluster returns the options of a cluster that can store the features of a level.
+// featureCluster returns the options of a cluster that can store the features of a level. If groupsPerNode is 0, the default applies.
 func featureCluster(t *testing.T, size, groupsPerNode int, clusterLevel uint64) cluster.Options {
-	o := cluster.Options{Size: size, Protocols: true, Args: []string{"--groups-per-node", strconv.Itoa(groupsPerNode)}}
+	o := cluster.Options{Size: size, Protocols: true}
+	if groupsPerNode > 0 {
+		o.Args = []string{"--groups-per-node", strconv.Itoa(groupsPerNode)}
+	}
 	if clusterLevel >= level.Fourth {
 		o.Args = append(o.Args, "--on-mismatch", "update") // for the queue "updated" in writeControls
 	}
@@ -156,6 +159,9 @@ func (f features) write(b build) {
 	if f.level >= level.Fifth {
 		f.writeLevel5()
 	}
+	if f.level >= level.Sixth {
+		f.writeLevel6(b)
+	}
 }
 
 // withID returns a message with a deduplication ID.
@@ -228,6 +234,9 @@ func (f features) verify() {
 	}
 	if f.level >= level.Fifth {
 		f.verifyStreamRecords()
+	}
+	if f.level >= level.Sixth {
+		f.verifyMoves()
 	}
 	eventually(f.t, func() error {
 		limits := object(list(f.api("GET /user-limits/@-owner"))[0])
@@ -320,6 +329,9 @@ func (f features) verifyContents() {
 	}
 	if f.level >= level.Fifth {
 		f.verifyLevel5()
+	}
+	if f.level >= level.Sixth {
+		f.verifyLevel6()
 	}
 }
 

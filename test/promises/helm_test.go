@@ -17,6 +17,7 @@ func TestReleasedHelmValuesExist(t *testing.T) {
 		want := helmValues(t, released)
 		want.require(t, "replicas", "image.tag", "resources.limits.memory", "metrics.dashboards.labels.grafana_dashboard")
 		check(t, want.lacks(released.since(level.Fifth, "standby.primaryUrls", "networkPolicy.standby")))
+		check(t, want.lacks(released.since(level.Sixth, "standby.maxLag", "objectStore.scrubRate")))
 		check(t, want.missing(helmValues(t, current)))
 	})
 }

@@ -27,9 +27,13 @@ func requireCommands(t *testing.T, n *cluster.Node, r release) {
 		"queue.DropScheduled", "deleted by an operator", "moved by an operator", "worker controls", "copy of a stream", "publishing ID",
 		"sub-batch", "QoS 2 step", "claim")
 	check(t, found.lacks(r.since(level.Fifth, "queue.OffloadSegment", "queue.MarkCopy", "queue.Presettle")))
+	check(t, found.lacks(r.since(level.Sixth, "unique jobs", "fair key", "limit on unacknowledged messages",
+		relocationStep(queue.OpenCopy), relocationStep(queue.Hold), relocationStep(queue.Arrive), relocationStep(queue.Serve), relocationStep(queue.Leave))))
 	// Whether the leader joins acknowledgements and a publish batch depends on timing.
 	t.Logf("an entry has a publish batch and other commands: %v", found["publish batch with other commands"])
 }
+
+func relocationStep(step queue.RelocationStep) string { return fmt.Sprint("relocation step ", step) }
 
 // commandsInLog returns the types and variants of the commands that a stopped node will replay.
 func commandsInLog(t *testing.T, n *cluster.Node) names {
@@ -43,6 +47,11 @@ func commandsInLog(t *testing.T, n *cluster.Node) names {
 				found.addIf(c.Kind == queue.Move, "moved by an operator")
 			case queue.Revise:
 				found.addIf(c.Settings.Controls != queue.Controls{}, "worker controls")
+				found.addIf(c.Settings.UniqueJobs, "unique jobs")
+				found.addIf(c.Settings.FairKey != "", "fair key")
+				found.addIf(c.Settings.MaxUnacked > 0, "limit on unacknowledged messages")
+			case queue.Relocate:
+				found[relocationStep(c.Step)] = true
 			case queue.Restore:
 				found.addIf(c.Copy != nil, "copy of a stream")
 			case queue.Publish:

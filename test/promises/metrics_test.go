@@ -48,10 +48,10 @@ func (s sample) metrics(t *testing.T, families []string) names {
 }
 
 // metricLiteral matches a metric name in Go source: either in a call that emits the metric, or in the table of deprecated names.
-var metricLiteral = regexp.MustCompile(`(?:\.(?:Gauge|Counter|Histogram)\(|"warren_\w+": +)"(\w+)"`)
+var metricLiteral = regexp.MustCompile(`(?:\.(?:Gauge|Counter|Histogram|Seconds)\(|"warren_\w+": +)"(\w+)"`)
 
 // metricMarkers selects the files in which metricLiteral can match, which is much faster than matching all files.
-var metricMarkers = []string{".Gauge(", ".Counter(", ".Histogram(", `"warren_`}
+var metricMarkers = []string{".Gauge(", ".Counter(", ".Histogram(", `.Seconds("`, `"warren_`}
 
 // A healthy single node does not export every metric, because some metrics need followers, snapshots or faults. This test therefore
 // searches the current binary for every metric name in the release's source code.
@@ -76,6 +76,7 @@ func TestCurrentBinaryContainsEveryMetricNameFromEarlierReleases(t *testing.T) {
 		want.require(t, append(released.since(level.Fourth, "warren_stream_segments_lost_total", "warren_mqtt_retained_stored_total"),
 			"warren_raft_snapshot_bytes", "warren_log_damages_total")...)
 		check(t, want.lacks(released.since(level.Fifth, "warren_standby_lag_seconds", "warren_stream_segment_set_aside_bytes")))
+		check(t, want.lacks(released.since(level.Sixth, "warren_group_busy_seconds_total", "warren_queues_moving")))
 		check(t, want.missing(got))
 	})
 }

@@ -25,7 +25,7 @@ type site struct {
 }
 
 func startSite(ctx context.Context, t *testing.T, b build, size int) *site {
-	w := newCluster(t, b, featureCluster(t, size, 1, level.Fifth))
+	w := newCluster(t, b, featureCluster(t, size, 1, fixtureLevel))
 	check(t, w.Serve(ctx))
 	return &site{upgrade{Warren: w, t: t}, b, w.Nodes[0]}
 }

@@ -29,6 +29,7 @@ var wholeGoAPI = []string{"broker", "cluster", "cmd", "proto"}
 
 // releases lists every release, newest first. test/build-release finds their commits in CONTRIBUTING.md.
 var releases = []release{
+	{version: "0.5.0", level: level.Sixth, backupFormat: 2, segmentFormat: 2, goAPI: wholeGoAPI},
 	{version: "0.4.0", level: level.Fifth, backupFormat: 2, segmentFormat: 2, goAPI: wholeGoAPI},
 	{version: "0.3.0", level: level.Fourth, backupFormat: 2, segmentFormat: 1, goAPI: wholeGoAPI},
 	{version: "0.2.0", level: level.Third, backupFormat: 1, goAPI: wholeGoAPI},

@@ -51,6 +51,7 @@ func TestConfigKeysAndEnvVarsFromEarlierReleasesAreStillRecognized(t *testing.T)
 		}
 		samples := append(released.since(level.Fourth, "stream.frame_max", "WARREN_STREAM_LISTEN"),
 			"heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
+		samples = append(samples, released.since(level.Sixth, "queues_per_group", "WARREN_BALANCE_QUEUES")...)
 		documented.require(t, append(samples, released.since(level.Fifth, "object_store", "WARREN_STREAM_LOSS_WAIT")...)...)
 
 		// Probing takes many processes, so ask the release only about the names that the current build does not read.
@@ -86,6 +87,11 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 			for i, key := range keys {
 				fmt.Fprintf(&lines, "%s = %s\n", key, valueFor(key, value))
 				sources = append(sources, fmt.Sprintf("probe.conf:%d", i+1))
+			}
+			for _, key := range keys { // a directory of revocation lists is valid only together with its source
+				if source, ok := strings.CutSuffix(key, ".path"); ok && strings.HasSuffix(source, ".crl_sources.1") && !slices.Contains(keys, source) {
+					fmt.Fprintf(&lines, "%s = %s\n", source, valueFor(source, value))
+				}
 			}
 			check(t, os.WriteFile(file, []byte(lines.String()), 0o600))
 			return sources, b.run(t, "warren", nil, "config", "show", "--config", file, "--lenient-config")
@@ -129,6 +135,8 @@ func valueFor(name, value string) string {
 		return "tlsv1.2"
 	case strings.HasSuffix(name, ".ciphers.1"):
 		return "ECDHE-RSA-AES128-GCM-SHA256"
+	case strings.HasSuffix(name, ".crl_sources.1"):
+		return "dir"
 	case name == "RABBITMQ_LOG":
 		return "debug"
 	}

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -53,7 +52,7 @@ func TestPairUpgradesUnderLoadWithoutANewCopy(t *testing.T) {
 		westStream.end = segments
 		westStream.awaitObjects(segments)
 		westStream.awaitEviction()
-		objects := map[*bucket]map[string][]byte{eastStream.store: eastStream.store.contents(), westStream.store: westStream.store.contents()}
+		objects := map[*bucket]map[string][]byte{eastStream.store: eastStream.store.segments(), westStream.store: westStream.store.segments()}
 
 		finishLoad := p.startLoad(ctx)
 		p.expectCopying()
@@ -70,9 +69,7 @@ func TestPairUpgradesUnderLoadWithoutANewCopy(t *testing.T) {
 		finishLoad()
 		p.expectBacklog()
 		for store, before := range objects {
-			now := store.contents()
-			maps.DeleteFunc(now, func(key string, _ []byte) bool { return !strings.HasSuffix(key, workload.StreamFileSuffix) })
-			if !maps.EqualFunc(now, before, bytes.Equal) {
+			if now := store.segments(); !maps.EqualFunc(now, before, bytes.Equal) {
 				t.Errorf("a bucket has the segments %q, want the unchanged %q", slices.Sorted(maps.Keys(now)), slices.Sorted(maps.Keys(before)))
 			}
 		}
@@ -109,10 +106,18 @@ func standbyFirst(ctx context.Context, p *pair, current build) {
 	}
 }
 
-// primaryFirst is the wrong order. Copying pauses, and continues when the standby is upgraded too.
+// primaryFirst is the wrong order. Copying pauses, and continues when the standby is upgraded too. A suspension of max-lag
+// must outlast the upgrade.
 func primaryFirst(ctx context.Context, p *pair, current build) {
-	finishLoad := p.startLoad(ctx)
+	finishLoad, suspends := p.startLoad(ctx), hasLevel6(p.primary.runs.release)
+	if suspends {
+		p.follow(`"max_lag_seconds":3600`)
+		p.primary.runs.ctl(p.t, p.primary.node, "suspend_max_lag")
+	}
 	p.primary.upgradeTo(ctx, current)
+	if suspends {
+		p.primary.awaitStatus("max_lag_suspended", "true")
+	}
 	if p.standby.runs.level < level.Known {
 		p.expectPaused()
 	}
@@ -147,7 +152,8 @@ func switchoverInBetween(ctx context.Context, p *pair, current build) {
 	finishLoad()
 }
 
-// promotionOfTheUpgradedStandby loses the released primary with uncopied messages, and fails back.
+// promotionOfTheUpgradedStandby loses the released primary with uncopied messages, and fails back. From level 6, failback finds
+// those messages by the history that the release has recorded.
 func promotionOfTheUpgradedStandby(ctx context.Context, p *pair, current build) {
 	p.standby.upgradeTo(ctx, current)
 	p.expectCopying()
@@ -156,9 +162,15 @@ func promotionOfTheUpgradedStandby(ctx context.Context, p *pair, current build) 
 	check(p.t, p.primary.Kill())
 	check(p.t, p.standby.Serve(ctx))
 	uncopied := p.promote(ctx)
-	current.ctl(p.t, p.primary.node, "restore", uncopied)
+	hasFailback := hasLevel6(p.standby.runs.release)
 	p.standby.upgradeTo(ctx, current)
 	p.standby.awaitStatus("role", "fenced")
-	p.follow(`"overwrite":true`)
+	if hasFailback {
+		current.ctl(p.t, p.standby.node, "failback", "--yes")
+		awaitCopy(p.t, p.standby.node)
+	} else {
+		current.ctl(p.t, p.primary.node, "restore", uncopied)
+		p.follow(`"overwrite":true`)
+	}
 	p.switchOver()
 }

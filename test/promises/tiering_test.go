@@ -33,8 +33,8 @@ func TestReleasedObjectsAreReadAfterACrash(t *testing.T) {
 }
 
 // A release moves three segments to the object store. It gives up two whose objects are missing, and gets one of them back. The current
-// build must take back the other, read all objects under their keys, and add its own beside them. It must delete them with the stream,
-// once the delay of deletions has ended.
+// build must take back the other, read all objects under their keys, and add its own beside them. It must delete them with the stream.
+// If the release has left no claim in the bucket, that must wait until the delay of deletions has ended.
 func testReleasedObjects(t *testing.T, released, current build, end func(*cluster.Node)) {
 	ctx := within(t, testPatience)
 	o := cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1"}}
@@ -56,6 +56,9 @@ func testReleasedObjects(t *testing.T, released, current build, end func(*cluste
 	store.put(keys[0], objects[keys[0]])
 	s.awaitHeld(2)
 	s.awaitEviction()
+	if hasLevel6(released.release) {
+		s.awaitClaim()
+	}
 	end(n)
 
 	n.Become(current.binary)
@@ -78,6 +81,10 @@ func testReleasedObjects(t *testing.T, released, current build, end func(*cluste
 		}
 	}
 	call(t, n, "DELETE", "/queues/%2F/remote", "")
+	if hasLevel6(released.release) {
+		s.awaitObjects(0)
+		return
+	}
 	eventually(t, func() error { // the upgrade of a stopped cluster looks like the start of a copy
 		if _, report := request(t, n.HTTP, "GET", "/api/warren/stuck", ""); !bytes.Contains(report, []byte("Warren keeps 4 objects")) {
 			return fmt.Errorf("the report has no note on the delayed deletions: %s", report)
@@ -87,6 +94,31 @@ func testReleasedObjects(t *testing.T, released, current build, end func(*cluste
 	s.awaitObjects(len(now))
 	call(t, n, "POST", "/warren/object-store/claim", "")
 	s.awaitObjects(0)
+}
+
+// The release's cluster is lost. The current build restores its stream from the manifest and the objects, and changes none of them.
+func TestStreamIsRestoredFromAReleasedBucket(t *testing.T) {
+	someReleases(t, hasLevel6, func(t *testing.T, released, current build) {
+		ctx := within(t, testPatience)
+		lost, s := startTieredSite(ctx, t, released)
+		s.declare()
+		s.grow(2)
+		s.awaitManifest()
+		check(t, lost.Kill())
+		before := s.store.contents()
+
+		_, restored := startTieredSite(ctx, t, current)
+		env := append([]string{"WARREN_DATA=" + restored.node.Dir}, bucketCredentials...)
+		if out := current.run(t, "warrenctl", env, "restore_streams", bucketURL, "--object-store-endpoint", s.store.endpoint); out.code != 0 {
+			t.Fatalf("restore_streams: %+v", out)
+		}
+		restored.end = s.end
+		restored.replay(ctx)
+		restored.awaitObjects(int(s.end)) // the manifest has carried the policy's local limit
+		if !maps.EqualFunc(s.store.contents(), before, bytes.Equal) {
+			t.Error("the restore has changed the lost cluster's bucket")
+		}
+	})
 }
 
 // remoteStream is the only stream of its cluster. Each of its messages fills a segment, which moves to the object store.
@@ -141,6 +173,18 @@ func (s *remoteStream) awaitManifest() {
 			}
 		}
 		return errors.New("the bucket has no manifest of the stream")
+	})
+}
+
+func (s *remoteStream) awaitClaim() {
+	s.t.Helper()
+	eventually(s.t, func() error {
+		for key := range s.store.contents() {
+			if path.Base(path.Dir(key)) == "claims" {
+				return nil
+			}
+		}
+		return errors.New("the bucket has no claim")
 	})
 }
 

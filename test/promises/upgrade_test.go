@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -17,15 +16,24 @@ import (
 // Three nodes are upgraded one at a time, while clients consume and publish with confirms. One node is also rolled back before the upgrade
 // is complete. The level must stay at the release's level until the last node is upgraded, and must then be level.Known.
 //
-// At each step, definitions are changed through every node.
+// At each step, definitions are changed through every node. From level 6, the nodes have the default number of groups, with packing and
+// the balancer on, and a queue under load moves at each step.
 func TestRollingUpgradeFromRelease(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		ctx := within(t, testPatience)
-		u := &upgrade{Warren: newCluster(t, released, featureCluster(t, 3, 1, released.level)), t: t}
+		packed, groupsPerNode := hasLevel6(released.release), 1
+		if packed {
+			groupsPerNode = 0
+		}
+		u := &upgrade{Warren: newCluster(t, released, featureCluster(t, 3, groupsPerNode, released.level)), t: t}
 		check(t, u.Serve(ctx))
 		stored := fixture("upgrade").features(t, u.Nodes[0], released.level)
 		if released.level >= level.Third {
 			stored.write(released)
+		}
+		if packed {
+			u.expectPacking(ctx, released)
+			u.writeSingleReplica(released)
 		}
 		u.startLoad(ctx)
 		u.changeDefinitions()
@@ -41,11 +49,19 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 			n.Become(step.to.binary)
 			check(t, n.Start())
 			check(t, n.AwaitReady(ctx))
-			check(t, u.AwaitWhole(ctx))
+			check(t, u.awaitWhole(ctx))
 			u.changeDefinitions()
+			if packed {
+				u.moveLoad(ctx, released)
+			}
 			u.awaitConfirms(ctx)
 		}
 		u.awaitLevel(ctx, level.Known)
+		if packed {
+			u.moveLoad(ctx, current)
+			u.expectPacking(ctx, current)
+			u.verifySingleReplica()
+		}
 		u.awaitConfirms(ctx)
 		for _, f := range u.flows {
 			check(t, f.Drain(ctx))
@@ -69,6 +85,7 @@ type upgrade struct {
 	t      *testing.T
 	flows  []*workload.Flow // one per queue under load
 	queues []string         // declared by changeDefinitions
+	moves  int              // made by moveLoad
 }
 
 // startLoad runs a publisher on each node. Each publisher's queue has a consumer on the next node.
@@ -150,7 +167,7 @@ func (u *upgrade) expectEverywhere(path string, want int) {
 
 // replicasAgree compares the digests of all replicas. By now, both builds have written to the replicas.
 func (u *upgrade) replicasAgree(ctx context.Context) error {
-	var all []string
+	groups := make(map[uint64][]cluster.Digest)
 	for _, n := range u.Nodes {
 		digests, err := n.Digests(ctx)
 		if err != nil {
@@ -159,10 +176,22 @@ func (u *upgrade) replicasAgree(ctx context.Context) error {
 		if len(digests) == 0 {
 			return fmt.Errorf("%s has no replicas", n.Name)
 		}
-		all = append(all, fmt.Sprintf("%+v", digests))
+		for _, d := range digests {
+			groups[d.ID] = append(groups[d.ID], d)
+		}
 	}
-	if len(slices.Compact(slices.Clone(all))) > 1 {
-		return fmt.Errorf("replicas differ:\n%s", strings.Join(all, "\n"))
+	status, err := u.Nodes[0].Status(ctx)
+	if err != nil {
+		return err
+	}
+	for _, g := range status.Groups {
+		want := len(u.Nodes)
+		if g.Size == 1 {
+			want = 1
+		}
+		if replicas := groups[g.ID]; len(replicas) != want || len(slices.Compact(slices.Clone(replicas))) > 1 {
+			return fmt.Errorf("group %d has the replicas %+v, want %d equal ones", g.ID, replicas, want)
+		}
 	}
 	return nil
 }
