@@ -10,12 +10,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/atomicfile"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // format is the version of the data directory's layout:
@@ -41,7 +44,7 @@ type identity struct {
 	Format      int    `json:"format"`
 	Name        string `json:"name"`
 	Incarnation string `json:"incarnation"` // 16 hex digits; changes whenever the directory is emptied
-	Epoch       uint64 `json:"epoch"`       // incremented at every start
+	Epoch       uint64 `json:"epoch"`       // raised at every start
 
 	Bootstrap Plan `json:"begins,omitzero"` // how to find a cluster after a reset; cleared once the node belongs to one
 }
@@ -57,9 +60,11 @@ type Dir struct {
 	path string
 	lock *os.File
 	id   identity
+
+	previous uint64 // the epoch that the directory had before Open
 }
 
-// Open creates the data directory if needed, locks it, completes a pending reset, and increments the epoch.
+// Open creates the data directory if needed, locks it, completes a pending reset, and raises the epoch.
 func Open(path, name string) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o750); err != nil {
 		return nil, fmt.Errorf("data directory %s cannot be created: %w", path, withoutPath(err))
@@ -118,7 +123,7 @@ func (d *Dir) writeOwner() error {
 // large disk there for messages. A reset, the disk alarm and the check for an unmounted disk therefore cover it.
 const StreamsDir = "log/streams"
 
-// start reads or creates the node's identity (node.json) and increments the process epoch.
+// start reads or creates the node's identity (node.json) and raises the process epoch.
 func (d *Dir) start(name string) error {
 	file := filepath.Join(d.path, "node.json")
 	b, err := os.ReadFile(file)
@@ -158,7 +163,7 @@ func (d *Dir) start(name string) error {
 	if err := errors.Join(checkFenced(d.path), d.checkClaimed()); err != nil {
 		return err
 	}
-	d.id.Epoch++
+	d.previous, d.id.Epoch = d.id.Epoch, lineage.NextEpoch(d.id.Epoch, time.Now().UnixNano(), mathrand.Uint64())
 	return d.notWritable(d.writeIdentity())
 }
 
@@ -211,5 +216,9 @@ func withoutPath(err error) error {
 // Incarnation identifies this directory's contents. It changes when the directory is emptied.
 func (d *Dir) Incarnation() string { return d.id.Incarnation }
 
-// Epoch returns the process epoch: the number of node starts since the directory was created or last emptied.
+// Epoch returns the process epoch. It is 1 at the first start on an empty directory, and exceeds that of every earlier process, even if
+// the directory is an older copy.
 func (d *Dir) Epoch() uint64 { return d.id.Epoch }
+
+// PreviousEpoch returns the epoch of the last earlier process that the directory records, or 0.
+func (d *Dir) PreviousEpoch() uint64 { return d.previous }
