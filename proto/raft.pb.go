@@ -718,6 +718,8 @@ type RaftVoteAnswer struct {
 	Granted bool                   `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
 	// The voter led the term before the requested one and has stepped down, and no older lease is valid.
 	LeaseReleased bool `protobuf:"varint,3,opt,name=lease_released,json=leaseReleased,proto3" json:"lease_released,omitempty"`
+	// The voter has not entered the term, but votes only above it, because its disk may have gone back.
+	RaiseTerm     bool `protobuf:"varint,4,opt,name=raise_term,json=raiseTerm,proto3" json:"raise_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -769,6 +771,13 @@ func (x *RaftVoteAnswer) GetGranted() bool {
 func (x *RaftVoteAnswer) GetLeaseReleased() bool {
 	if x != nil {
 		return x.LeaseReleased
+	}
+	return false
+}
+
+func (x *RaftVoteAnswer) GetRaiseTerm() bool {
+	if x != nil {
+		return x.RaiseTerm
 	}
 	return false
 }
@@ -1084,6 +1093,7 @@ type RaftSnapshotChunk struct {
 	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	Bodies        []*RaftSnapshotBody    `protobuf:"bytes,3,rep,name=bodies,proto3" json:"bodies,omitempty"`
 	Settled       *RaftSnapshotSettled   `protobuf:"bytes,4,opt,name=settled,proto3" json:"settled,omitempty"`
+	Diverged      bool                   `protobuf:"varint,5,opt,name=diverged,proto3" json:"diverged,omitempty"` // the sender lacks the receiver's last applied command, and sends nothing more
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1146,13 +1156,24 @@ func (x *RaftSnapshotChunk) GetSettled() *RaftSnapshotSettled {
 	return nil
 }
 
+func (x *RaftSnapshotChunk) GetDiverged() bool {
+	if x != nil {
+		return x.Diverged
+	}
+	return false
+}
+
 type RaftSnapshotAnswer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	Success       bool                   `protobuf:"varint,2,opt,name=success,proto3" json:"success,omitempty"`
-	Have          uint64                 `protobuf:"varint,3,opt,name=have,proto3" json:"have,omitempty"` // first response only: payloads up to this index are not needed
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Term    uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Success bool                   `protobuf:"varint,2,opt,name=success,proto3" json:"success,omitempty"`
+	Have    uint64                 `protobuf:"varint,3,opt,name=have,proto3" json:"have,omitempty"` // first response only: payloads up to this index are not needed
+	// First response only: the lineage.Point of the receiver's last applied command.
+	AppliedTerm      uint64 `protobuf:"varint,4,opt,name=applied_term,json=appliedTerm,proto3" json:"applied_term,omitempty"`
+	AppliedTermBegan int64  `protobuf:"varint,5,opt,name=applied_term_began,json=appliedTermBegan,proto3" json:"applied_term_began,omitempty"`
+	AppliedIndex     uint64 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RaftSnapshotAnswer) Reset() {
@@ -1202,6 +1223,27 @@ func (x *RaftSnapshotAnswer) GetSuccess() bool {
 func (x *RaftSnapshotAnswer) GetHave() uint64 {
 	if x != nil {
 		return x.Have
+	}
+	return 0
+}
+
+func (x *RaftSnapshotAnswer) GetAppliedTerm() uint64 {
+	if x != nil {
+		return x.AppliedTerm
+	}
+	return 0
+}
+
+func (x *RaftSnapshotAnswer) GetAppliedTermBegan() int64 {
+	if x != nil {
+		return x.AppliedTermBegan
+	}
+	return 0
+}
+
+func (x *RaftSnapshotAnswer) GetAppliedIndex() uint64 {
+	if x != nil {
+		return x.AppliedIndex
 	}
 	return 0
 }
@@ -1509,11 +1551,13 @@ const file_raft_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12$\n" +
 	"\x0elast_log_index\x18\x04 \x01(\x04R\flastLogIndex\x12\"\n" +
 	"\rlast_log_term\x18\x05 \x01(\x04R\vlastLogTerm\x12/\n" +
-	"\x13leadership_transfer\x18\x06 \x01(\bR\x12leadershipTransfer\"e\n" +
+	"\x13leadership_transfer\x18\x06 \x01(\bR\x12leadershipTransfer\"\x84\x01\n" +
 	"\x0eRaftVoteAnswer\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\bR\agranted\x12%\n" +
-	"\x0elease_released\x18\x03 \x01(\bR\rleaseReleased\"-\n" +
+	"\x0elease_released\x18\x03 \x01(\bR\rleaseReleased\x12\x1d\n" +
+	"\n" +
+	"raise_term\x18\x04 \x01(\bR\traiseTerm\"-\n" +
 	"\x15RaftTimeoutNowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\"\x16\n" +
 	"\x14RaftTimeoutNowAnswer\"\xb6\x02\n" +
@@ -1533,16 +1577,20 @@ const file_raft_proto_rawDesc = "" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\"%\n" +
 	"\x13RaftSnapshotSettled\x12\x0e\n" +
-	"\x02by\x18\x01 \x01(\x04R\x02by\"\xc7\x01\n" +
+	"\x02by\x18\x01 \x01(\x04R\x02by\"\xe3\x01\n" +
 	"\x11RaftSnapshotChunk\x12/\n" +
 	"\x04head\x18\x01 \x01(\v2\x1b.warren.v1.RaftSnapshotHeadR\x04head\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x123\n" +
 	"\x06bodies\x18\x03 \x03(\v2\x1b.warren.v1.RaftSnapshotBodyR\x06bodies\x128\n" +
-	"\asettled\x18\x04 \x01(\v2\x1e.warren.v1.RaftSnapshotSettledR\asettled\"V\n" +
+	"\asettled\x18\x04 \x01(\v2\x1e.warren.v1.RaftSnapshotSettledR\asettled\x12\x1a\n" +
+	"\bdiverged\x18\x05 \x01(\bR\bdiverged\"\xcc\x01\n" +
 	"\x12RaftSnapshotAnswer\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x18\n" +
 	"\asuccess\x18\x02 \x01(\bR\asuccess\x12\x12\n" +
-	"\x04have\x18\x03 \x01(\x04R\x04have\"(\n" +
+	"\x04have\x18\x03 \x01(\x04R\x04have\x12!\n" +
+	"\fapplied_term\x18\x04 \x01(\x04R\vappliedTerm\x12,\n" +
+	"\x12applied_term_began\x18\x05 \x01(\x03R\x10appliedTermBegan\x12#\n" +
+	"\rapplied_index\x18\x06 \x01(\x04R\fappliedIndex\"(\n" +
 	"\x10RaftExpelRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\"E\n" +
 	"\x0fRaftExpelAnswer\x12\x1a\n" +

@@ -57,7 +57,6 @@ type Group struct {
 	pendingRemoval   voterRemoval
 	transferRequests chan string        // asks Group.rebalance to transfer leadership to the named node; "" means the preferred node
 	retire           context.CancelFunc // stops Group.run; nil until that goroutine starts; guarded by Host.mu
-	openedIn         uint64             // the term when the replica was opened
 	elections        elections          // elections in the last hour
 	isCutOff         atomic.Bool        // whether the replica was isolated because its log is unreadable
 

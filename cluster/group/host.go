@@ -514,8 +514,9 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		g.closeTransport()
 		return nil, err
 	}
-	g.openedIn = g.raft.CurrentTerm()
+	g.elections.latest.Store(g.raft.CurrentTerm())
 	g.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		g.elections.recordTerm(o.Raft.CurrentTerm())
 		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
 			g.elections.recordLeader(o.Raft.CurrentTerm(), time.Now())
 		}

@@ -2,6 +2,7 @@ package group
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -53,7 +54,8 @@ func (g *Group) Stats() Stats {
 		Term: g.raft.CurrentTerm(), Last: g.raft.LastIndex(), Committed: g.raft.CommitIndex(), Applied: g.raft.AppliedIndex(),
 		Pending: len(g.proposals), Latency: g.Latency(),
 	}
-	f.Elections = f.Term - min(g.openedIn, f.Term)
+	g.elections.recordTerm(f.Term)
+	f.Elections = g.elections.terms.Load()
 	f.Lately = g.elections.lastHour(time.Now())
 	if since := g.ledSince.Load(); since != 0 {
 		f.LedSince = time.Unix(0, since)
@@ -132,11 +134,21 @@ func (g *Group) Digest() Digest {
 
 // elections counts the elections of the last hour, in one bucket per minute.
 type elections struct {
+	terms  atomic.Uint64 // the number of terms since the replica was opened; terms skip numbers after a restart
+	latest atomic.Uint64 // the latest of those terms
+
 	mu      sync.Mutex
 	term    uint64 // term of the last known leader; 0 if none was seen yet
 	minutes [60]struct {
 		number int64 // minutes since the Unix epoch
 		held   uint64
+	}
+}
+
+// recordTerm counts the replica's current term, if it is new.
+func (e *elections) recordTerm(term uint64) {
+	if latest := e.latest.Load(); term > latest && e.latest.CompareAndSwap(latest, term) {
+		e.terms.Add(1)
 	}
 }
 

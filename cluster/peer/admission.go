@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // Refused reports whether err is another node's refusal to admit this node. Possible causes include a wrong cluster, a wrong certificate
@@ -29,6 +30,7 @@ type admission struct {
 	checkPeer func(state tls.ConnectionState, serverID string) error // nil without TLS
 	openCall  func(method string) bool                               // reports whether a method may be called without a cluster ID
 	conns     *Conns                                                 // this node's outgoing connections; nil if the server has no Raft transports
+	reverts   *revert.Record
 
 	mu     sync.Mutex
 	byName map[string]*holder // owner of each node name; needs no size limit, because only nodes with the cluster secret are added
@@ -68,9 +70,13 @@ func (a *admission) admit(ctx context.Context, method string) (Caller, error) {
 			return caller, refusal("%v", err)
 		}
 	}
+	earlier := a.accepted(c.node).epoch
 	replaced, err := a.bind(in, caller, c.process)
 	if err != nil {
 		return caller, err
+	}
+	if replaced && 0 < c.previous && c.previous < earlier {
+		a.reverts.Note(nodeReverted(c.node))
 	}
 	if replaced && a.conns != nil {
 		a.conns.dropOlder(caller.ServerID, caller.Epoch)

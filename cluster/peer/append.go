@@ -177,6 +177,9 @@ func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesReques
 		}
 		t.acknowledged(r.Term, id, sent, reached)
 	}
+	if !a.Success && a.Term == r.Term && a.NoRetryBackoff {
+		t.checkFollower(r.Term, string(id), sent, a.LastLog)
+	}
 	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // a log mismatch would have set NoRetryBackoff, so this is a storage failure
 		return fmt.Errorf("node %s returned an error: %w", id, errNotStored)
 	}
@@ -232,6 +235,9 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 			return err
 		}
 		if err := t.checkUsable(leader); err != nil {
+			return err
+		}
+		if err := t.checkHistory(r); err != nil {
 			return err
 		}
 		t.noteLeader(leader, r.Term)

@@ -25,8 +25,8 @@ func commitCompared(r *raft.AppendEntriesRequest) {
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 }
 
-// skipApplied strips already applied entries from a request and disables the consistency check of the previous entry. This is safe because
-// applied entries are committed, so any valid leader has the same entries (Raft paper, section 5.4).
+// skipApplied strips already applied entries from a request and disables the consistency check of the previous entry. The caller must have
+// verified that the leader has the same entries (checkHistory).
 //
 // Without skipApplied, Raft would reject a request whose previous entry this follower has compacted into a snapshot. The leader would then
 // search backward through its log, send a snapshot too old to install, and start over.

@@ -10,7 +10,8 @@ import (
 // Identity identifies this node to its peers.
 type Identity struct {
 	ServerID  string        // name@incarnation
-	Epoch     uint64        // number of times the node has started on this data directory
+	Epoch     uint64        // increases with each start on this data directory
+	Previous  uint64        // the epoch of the last process that the data directory records; 0 if unknown
 	Process   uint64        // random ID that distinguishes processes running on copies of one data directory
 	ClusterID func() string // "" until this node belongs to a cluster
 }
@@ -31,20 +32,22 @@ func CallerOf(ctx context.Context) (Caller, bool) {
 
 // Metadata keys sent with every call.
 const (
-	keyCluster = "warren-cluster"
-	keyNode    = "warren-node"
-	keyEpoch   = "warren-epoch"
-	keyProcess = "warren-process"
-	keyTo      = "warren-to"
+	keyCluster  = "warren-cluster"
+	keyNode     = "warren-node"
+	keyEpoch    = "warren-epoch"
+	keyProcess  = "warren-process"
+	keyPrevious = "warren-previous"
+	keyTo       = "warren-to"
 )
 
 // claim is the unverified identity in a call's metadata.
 type claim struct {
-	cluster string
-	node    string
-	epoch   uint64
-	process string
-	to      string // ServerID of the intended recipient
+	cluster  string
+	node     string
+	epoch    uint64
+	previous uint64 // see Identity.Previous
+	process  string
+	to       string // ServerID of the intended recipient
 
 	// These fields identify the intended recipient's process. They are zero if the caller does not know the process.
 	toEpoch   uint64
@@ -56,6 +59,7 @@ func (id *Identity) attach(ctx context.Context, to string) context.Context {
 		keyCluster, id.ClusterID(),
 		keyNode, id.ServerID,
 		keyEpoch, strconv.FormatUint(id.Epoch, 10),
+		keyPrevious, strconv.FormatUint(id.Previous, 10),
 		keyProcess, id.processText(),
 		keyTo, to)
 }
@@ -77,6 +81,7 @@ func claimed(ctx context.Context) (claim, bool) {
 	}
 	epoch, err := strconv.ParseUint(one(keyEpoch), 10, 64)
 	c := claim{cluster: one(keyCluster), node: one(keyNode), epoch: epoch, process: one(keyProcess), to: one(keyTo)}
+	c.previous, _ = strconv.ParseUint(one(keyPrevious), 10, 64) // releases before 0.6.0 send none
 	if text := one(keyToEpoch); text != "" && err == nil {
 		c.toEpoch, err = strconv.ParseUint(text, 10, 64)
 		c.toProcess = one(keyToProcess)

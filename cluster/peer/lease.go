@@ -48,6 +48,13 @@ func (l *lease) acknowledge(term uint64, peer string, sent time.Time, length tim
 	return sent.Add(length).Sub(l.until) >= leaseStep
 }
 
+// acknowledgedIn reports whether a follower has responded in the given term.
+func (l *lease) acknowledgedIn(term uint64, peer string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.term == term && !l.acked[peer].IsZero()
+}
+
 // extend makes the lease last for "length" from the send time of the latest request that a majority has acknowledged.
 func (l *lease) extend(term uint64, voters []string, self string, length time.Duration) {
 	l.mu.Lock()
@@ -149,6 +156,8 @@ func (t *Transport) voters(r *raft.Raft) []string {
 
 // acknowledged records a successful response from a follower.
 func (t *Transport) acknowledged(term uint64, peer raft.ServerID, sent time.Time, lastLog uint64) {
+	t.noteJoined(term)
+	t.checkFollower(term, string(peer), sent, lastLog)
 	t.progress.note(string(peer), lastLog, sent)
 	r := t.raft.Load()
 	if r == nil {

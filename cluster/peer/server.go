@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // Limits and timings of all connections between nodes.
@@ -50,8 +52,9 @@ type ServerConfig struct {
 	CheckPeer func(state tls.ConnectionState, serverID string) error
 	// Open reports whether a method may be called when the caller or the server has no cluster ID yet. The argument is the full method
 	// name, such as "/warren.v1.Bootstrap/Promise". If Open is nil, all such calls are refused.
-	Open   func(method string) bool
-	Logger *slog.Logger // default slog.Default()
+	Open    func(method string) bool
+	Logger  *slog.Logger // default slog.Default()
+	Reverts *revert.Record
 }
 
 // Validate checks that the required fields are set.
@@ -87,7 +90,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	s := &Server{
 		notices: newNotices(cfg.Logger), tunnels: newTunnelListener(),
 		admission: &admission{
-			self: cfg.Identity, checkPeer: cfg.CheckPeer, openCall: cfg.Open,
+			self: cfg.Identity, checkPeer: cfg.CheckPeer, openCall: cfg.Open, reverts: cfg.Reverts,
 			byName: make(map[string]*holder),
 		},
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
@@ -152,6 +153,9 @@ func (s *snapshotSender) send(r *raft.InstallSnapshotRequest, data io.Reader) er
 	if err != nil {
 		return err
 	}
+	if s.t.lacks(first) {
+		return s.stream.Send(&pb.RaftSnapshotChunk{Diverged: true})
+	}
 	var settledBy uint64
 	if b := s.t.bodies.Load(); b != nil {
 		if settledBy, err = (*b).Send(s.to, first.Have, r.LastLogIndex, s.body); err != nil {
@@ -253,6 +257,9 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	if err := t.checkRecoveryEpoch(head.Term); err != nil {
 		return err
 	}
+	if err := t.checkSnapshotHistory(head); err != nil {
+		return err
+	}
 	stream = countedSnapshot{stream, &t.received}
 	if err := t.receiveBodies(stream, head); err != nil {
 		return err
@@ -314,7 +321,8 @@ func (s countedSnapshot) Recv() (*pb.RaftSnapshotChunk, error) {
 // receiveBodies tells the leader which of a snapshot's message bodies this replica already has, then receives and stores the rest.
 func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb.RaftSnapshotHead) error {
 	var sink BodySink
-	answer := &pb.RaftSnapshotAnswer{}
+	applied, _ := t.all.cfg.Lineage(t.group, lineage.Point{})
+	answer := &pb.RaftSnapshotAnswer{AppliedTerm: applied.Term, AppliedTermBegan: applied.Began, AppliedIndex: applied.Index}
 	if resuming, ok := t.resumingBodies(); ok && head.Resumes {
 		sink = resuming.Resume(head.Term)
 	} else if b := t.bodies.Load(); b != nil {
@@ -335,6 +343,9 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 		}
 		if err := t.receiving(head.Term); err != nil {
 			return err
+		}
+		if chunk.Diverged {
+			return t.diverged(applied.Index)
 		}
 		for _, b := range chunk.Bodies {
 			if body.size+len(b.Data) > maxBodyBytes || sink == nil {

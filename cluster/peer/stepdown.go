@@ -69,6 +69,7 @@ func (t *Transport) Leader() string {
 
 // noteLeader records the sender of a heartbeat or an append request.
 func (t *Transport) noteLeader(id string, term uint64) {
+	t.noteJoined(term)
 	for {
 		latest := t.stepDown.latest.Load()
 		if latest != nil && latest.term >= term {

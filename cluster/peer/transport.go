@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -43,23 +44,28 @@ type Transport struct {
 	beatAhead   beatAhead
 	voteDelay   voteDelay
 	stepDown    stepDown
+	first       firstElection
+	divergence  divergence
 }
 
 func newTransport(all *Transports, group uint64) *Transport {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Transport{
+	t := &Transport{
 		all: all, group: group,
 		consumer: make(chan raft.RPC),
 		ctx:      ctx, cancel: cancel,
 		progress:  progress{peers: make(map[string]Progress)},
 		voteDelay: voteDelay{until: time.Now().Add(all.cfg.Lease)},
+		first:     firstElection{floor: lineage.TermFloor(time.Now().UnixNano())},
 	}
+	t.first.joined.Store(all.cfg.Identity.Epoch <= 1) // the first process of a data directory
+	return t
 }
 
 // Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Until then, the transport cannot
 // acknowledge heartbeats, hold a lease, fail over quickly, or promptly send entries that did not fit in Raft's request.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
-	t.entries = entries
+	t.entries, t.divergence.opened = entries, positionOf(r)
 	t.raft.Store(r)
 }
 
@@ -130,6 +136,10 @@ func (t *Transport) client(peer raft.ServerID) (pb.RaftClient, *conn, error) {
 
 // RequestVote asks a peer for its vote.
 func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if required := t.requiredTerm(r.Term); required > 0 {
+		resp.RPCHeader, resp.Term = header(string(id)), r.Term
+		return t.raiseTerm(r.Term, required)
+	}
 	if r.LeadershipTransfer {
 		t.lease.noteForced(r.Term)
 		t.delayVotes()
@@ -143,6 +153,10 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.
 	if err != nil {
 		return fmt.Errorf("request vote from %s: %w", id, err)
 	}
+	if a.RaiseTerm {
+		resp.RPCHeader, resp.Term = header(string(id)), r.Term
+		return t.raiseTerm(r.Term, a.Term)
+	}
 	if a.LeaseReleased {
 		t.lease.noteReleased(r.Term)
 	}
@@ -155,9 +169,11 @@ func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, r *ra
 	if t.justDeposed() {
 		return errJustDeposed
 	}
-	a, err := t.vote(id, &pb.RaftVoteRequest{
-		Group: t.group, PreVote: true, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
-	})
+	request := &pb.RaftVoteRequest{Group: t.group, PreVote: true, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm}
+	a, err := t.objection(request)
+	if a == nil && err == nil {
+		a, err = t.vote(id, request)
+	}
 	if err != nil {
 		return fmt.Errorf("request pre-vote from %s: %w", id, err)
 	}
@@ -212,8 +228,14 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	if err := t.checkUsable(caller.ServerID); err != nil {
 		return nil, err
 	}
+	if required := t.requiredTerm(r.Term); required > 0 && !r.PreVote {
+		return &pb.RaftVoteAnswer{Term: required, RaiseTerm: true}, nil // an older candidate adopts the term, and tries again later
+	}
 	from := header(caller.ServerID)
 	if r.PreVote {
+		if t.abstains() {
+			return nil, errAbstains
+		}
 		resp, err := t.callRaft(ctx, raft.RPC{Command: &raft.RequestPreVoteRequest{
 			RPCHeader: from, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 		}})

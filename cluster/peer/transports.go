@@ -13,6 +13,8 @@ import (
 
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/revert"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -41,15 +43,23 @@ type TransportsConfig struct {
 	Logger       *slog.Logger // default slog.Default()
 	// Memory, if set, is the budget that limits how many large entries are replicated at once.
 	Memory *budget.Budget
+
+	// Lineage, if set, returns the last command that a group's local replica has applied, and whether its history has an earlier one.
+	Lineage func(group uint64, earlier lineage.Point) (last lineage.Point, contained bool)
+	// Diverged, if set, is called when a leader lacks entries of the local replica that may have been committed. If resync is set, the
+	// transport is closed, and the replica must be resynchronized. Otherwise Raft replaces the entries. The meta group is group 0.
+	Diverged func(group uint64, resync bool)
+	Reverts  *revert.Record
 }
 
 // Transports holds a node's Raft transports, one per group. ServerIDs serve as Raft addresses.
 type Transports struct {
 	pb.UnimplementedRaftServer
-	cfg      TransportsConfig
-	started  time.Time
-	dead     chan string // peers whose process is probably gone
-	throttle throttle
+	cfg       TransportsConfig
+	started   time.Time
+	dead      chan string // peers whose process is probably gone
+	throttle  throttle
+	abstained timestamp // see Abstain
 
 	loading   overdraft.Gate // large entries that are read from disk for a follower
 	receiving overdraft.Gate // large requests that are arriving from a leader
@@ -74,6 +84,12 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	}
 	if cfg.Alarms == nil {
 		cfg.Alarms = func(string, uint32) {}
+	}
+	if cfg.Lineage == nil {
+		cfg.Lineage = func(uint64, lineage.Point) (lineage.Point, bool) { return lineage.Point{}, true }
+	}
+	if cfg.Diverged == nil {
+		cfg.Diverged = func(uint64, bool) {}
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/log/stable"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/internal/optional"
 )
@@ -102,13 +103,16 @@ func (s *Stores) openMeta() error {
 	}
 	err := s.openStores(path)
 	switch {
+	case errors.Is(err, errDiverged):
+		s.Logger.Warn("resynchronizing the meta group (the cluster's definitions), because this node's replica has entries that the leader lacks")
 	case err == nil:
 		return os.RemoveAll(renewed) // the original store is readable, so drop any replacement; this is safe because the node never voted with the replacement
 	case !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt):
 		return err
+	default:
+		s.Logger.Error("meta group data (the cluster's definitions) is corrupt on this node; resynchronizing from the other nodes. "+
+			"A single-node cluster cannot resynchronize: restore its data directory from a backup", "directory", path, "error", err)
 	}
-	s.Logger.Error("meta group data (the cluster's definitions) is corrupt on this node; resynchronizing from the other nodes. "+
-		"A single-node cluster cannot resynchronize: restore its data directory from a backup", "directory", path, "error", err)
 	if err := s.openStores(renewed); err != nil {
 		return err
 	}
@@ -117,11 +121,27 @@ func (s *Stores) openMeta() error {
 
 func (s *Stores) openStores(path string) error {
 	stores, closer, err := s.OpenMeta(path)
-	if err == nil {
-		s.Meta, s.closers = stores, append(s.closers, closer)
+	if err != nil {
+		return err
 	}
-	return err
+	marked, err := stores.Stable.Get(keyDiverged)
+	switch {
+	case len(marked) > 0:
+		return errors.Join(errDiverged, closer.Close())
+	case err != nil && err.Error() != stable.ErrNotFound.Error(): // Raft's stores agree only on the text
+		return errors.Join(err, closer.Close())
+	}
+	s.Meta, s.closers = stores, append(s.closers, closer)
+	return nil
 }
+
+// keyDiverged marks a meta group store that has applied entries which the leader lacks.
+var keyDiverged = []byte("warren-diverged")
+
+var errDiverged = errors.New("the meta group's store belongs to an abandoned history")
+
+// DiscardMeta makes the next Open replace the meta group's store, as it replaces a corrupt one.
+func (s *Stores) DiscardMeta() error { return s.Meta.Stable.Set(keyDiverged, []byte{1}) }
 
 // replaceMeta moves the re-created meta store into the place of the corrupt one, provided that the leader has demoted this node to a
 // non-voter. After that demotion, the old store must never be used again.

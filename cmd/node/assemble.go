@@ -201,7 +201,10 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 		return err
 	}
 	identity := peer.Identity{ServerID: b.cluster.Self.Node, Epoch: b.cluster.Self.Epoch, Process: rand.Uint64(), ClusterID: b.view.ClusterID}
-	server := peer.ServerConfig{Identity: identity, Open: openCall, Logger: b.cfg.Logger}
+	if b.dir != nil {
+		identity.Previous = b.dir.PreviousEpoch()
+	}
+	server := peer.ServerConfig{Identity: identity, Open: openCall, Reverts: b.cluster.Reverts, Logger: b.cfg.Logger}
 	conns := peer.ConnsConfig{
 		Identity: identity, Resolver: b.cluster.Members, Dial: w.Dial, Responds: b.cluster.Members.Responds, Clock: b.clock.Clock, Logger: b.cfg.Logger,
 	}
@@ -224,7 +227,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 	b.cluster.Flags = nodestate.NewFlags(b.conns.BroadcastAlarms, func() stall.State { return b.disk.State() })
 	b.cluster.Transports, err = peer.NewTransports(peer.TransportsConfig{
 		Identity: identity, Conns: b.conns, Lease: lease, Alarms: b.onPeerAlarms, SnapshotRate: b.cfg.SnapshotRate, Logger: b.cfg.Logger,
-		Memory: b.memory.Budget,
+		Memory: b.memory.Budget, Lineage: b.lineageOf, Diverged: b.onDivergence, Reverts: b.cluster.Reverts,
 		Comes: func(id uint64) bool {
 			g, known := b.cluster.Meta.Group(id)
 			return known && g.Hosts(b.cluster.Self.Node) && b.cluster.Host.IsOpening(id)
@@ -232,6 +235,9 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 	}, b.server)
 	if err != nil {
 		return err
+	}
+	if b.wasAhead {
+		b.cluster.Transports.Abstain()
 	}
 	b.disk = diskwatch.New(diskwatch.Config{
 		Log: b.log, MetaGroup: metaGroup, Transports: b.cluster.Transports, Flags: b.cluster.Flags, Ineligible: b.ineligible,

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/inprocess"
@@ -35,6 +36,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
 	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // Node is a running node. It connects the components and implements no feature itself.
@@ -55,7 +57,9 @@ type Node struct {
 	drainer     *maintenance.Drainer
 	resetter    *reset.Resetter
 	rejoiner    *rejoin.Rejoiner
-	rejoining   bool // whether the stopped node must restart because a cluster has claimed it
+	rejoining   bool        // whether the stopped node must restart because a cluster has claimed it
+	diverged    atomic.Bool // whether the node must restart because the cluster has abandoned a history that it has applied
+	wasAhead    bool        // whether it has restarted for that reason
 	retained    *retained.Store
 	replication *operator.Replication
 	management  *management.Server
@@ -68,7 +72,8 @@ type Node struct {
 // stopReserve is the part of Config.StopTimeout that is kept for the components that stop after the wait for settlements.
 const stopReserve = 2 * time.Second
 
-// Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command, and to rejoin a cluster.
+// Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command, to rejoin a cluster,
+// and to resynchronize after the other nodes' disks have gone back in time.
 // It returns ErrReload if the caller must run the node again with a changed configuration.
 //
 // Run also returns an error if the node stopped before the settlements that it had read from its clients were committed.
@@ -81,8 +86,9 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	_, files := process.OpenFiles()
 	cfg = cfg.withDefaults().withinFiles(files)
+	reverts, wasAhead := revert.NewRecord(cfg.Logger), false
 	for inMaintenance := cfg.Reload.Failure != ""; ; {
-		n := &Node{cfg: cfg}
+		n := &Node{cfg: cfg, cluster: view.Components{Reverts: reverts}, wasAhead: wasAhead}
 		err := n.run(ctx, inMaintenance)
 		if err != nil || !n.restarts() || n.admin.Stopped() || ctx.Err() != nil {
 			return err
@@ -90,13 +96,15 @@ func Run(ctx context.Context, cfg Config) error {
 		if n.admin.Reloading() {
 			return ErrReload
 		}
-		inMaintenance = n.resetter.Pending()
+		inMaintenance, wasAhead = n.resetter.Pending(), n.diverged.Load()
 		n.cfg.Logger.Info("restarting the node")
 	}
 }
 
 // restarts reports whether the node is stopping in order to start again.
-func (n *Node) restarts() bool { return n.resetter.Pending() || n.rejoining || n.admin.Reloading() }
+func (n *Node) restarts() bool {
+	return n.resetter.Pending() || n.rejoining || n.admin.Reloading() || n.diverged.Load()
+}
 
 // run starts the node once and stops it.
 func (n *Node) run(ctx context.Context, inMaintenance bool) error {
@@ -133,7 +141,7 @@ func (n *Node) run(ctx context.Context, inMaintenance bool) error {
 	stopping := time.Now()
 	var left maintenance.Untransferred
 	settled := func() error { return nil }
-	if n.health.Serving() && !errors.Is(context.Cause(ctx), abort.ErrAborted) {
+	if n.health.Serving() && !n.diverged.Load() && !errors.Is(context.Cause(ctx), abort.ErrAborted) {
 		settled = b.settleOnStop(stopping.Add(n.cfg.StopTimeout - stopReserve))
 		if !n.disk.Stalled() {
 			n.cluster.Engines.LowerMarks(context.WithoutCancel(ctx))

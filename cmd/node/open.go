@@ -18,12 +18,11 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
 	"github.com/warrenmq/warren/internal/hostaddr"
-	"github.com/warrenmq/warren/internal/revert"
 )
 
 // open acquires the resources that depend on the configuration, such as the data directory and the ports. It also creates the components.
 func (b *builder) open() (err error) {
-	b.view, b.cluster.Reverts = view.New(&b.cluster), revert.NewRecord(b.cfg.Logger)
+	b.view = view.New(&b.cluster)
 	b.addresses = &hostaddr.Listeners{
 		Machine: hostaddr.Machine{Resolve: b.cfg.World.Resolve}, Open: b.cfg.World.Listen, Logger: b.cfg.Logger,
 		OtherGone: func() []string { return b.cluster.Members.GoneAddrs() },

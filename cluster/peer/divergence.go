@@ -1,0 +1,197 @@
+package peer
+
+import (
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/revert"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// Raft assumes that every leader has all applied entries. That does not hold once a majority's disks have gone back, so a follower checks
+// it for each new leader. Terms do not repeat (first_election.go), so a term and an index identify an entry. The leader's log no longer
+// has the entries before a snapshot, so the two replicas then compare their lineage instead.
+
+var errDiverged = status.Error(codes.NotFound, "the replica has applied entries that its leader lacks, and must resynchronize")
+
+// divergence holds the state of a follower's comparison with its leader.
+type divergence struct {
+	verified atomic.Uint64 // the latest term whose leader has all applied entries
+	opened   position      // the end of the log when the replica was opened
+	compared atomic.Bool   // whether a leader has been compared with that end
+}
+
+// contradicts reports whether a log that has the entry e cannot have the entry p.
+func (p position) contradicts(e position) bool {
+	return e.index <= p.index && (e.term > p.term || (e.index == p.index && e.term != p.term))
+}
+
+// nearest returns the entry that is closest to an index, among a request's entries and its previous entry.
+func nearest(r *raft.AppendEntriesRequest, index uint64) position {
+	if n := min(index-min(index, r.PrevLogEntry), uint64(len(r.Entries))); n > 0 {
+		return position{r.Entries[n-1].Term, r.Entries[n-1].Index}
+	}
+	return position{r.PrevLogTerm, r.PrevLogEntry}
+}
+
+// lastApplied returns the last applied entry. If that is unreadable, it returns the end of the snapshot, and false.
+func (t *Transport) lastApplied(r *raft.Raft) (p position, exact bool) {
+	index, stats := min(r.AppliedIndex(), r.LastIndex()), r.Stats()
+	p.term, _ = strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
+	p.index, _ = strconv.ParseUint(stats["last_snapshot_index"], 10, 64)
+	if p.index >= index {
+		return p, true
+	}
+	var e raft.Log
+	if t.entries.GetLog(index, &e) != nil {
+		return p, false
+	}
+	return position{e.Term, index}, true
+}
+
+// checkHistory fails if a request shows that its leader lacks an entry that this replica has applied.
+func (t *Transport) checkHistory(request *raft.AppendEntriesRequest) error {
+	r := t.raft.Load()
+	if r == nil || t.divergence.verified.Load() == request.Term {
+		return nil
+	}
+	applied, exact := t.lastApplied(r)
+	if request.Term < r.CurrentTerm() { // checked second, because a newer leader may have just added to the applied entries
+		return nil
+	}
+	theirs := nearest(request, applied.index)
+	if applied.contradicts(theirs) {
+		return t.diverged(applied.index)
+	}
+	if t.discardsCommitted(request) {
+		// Compaction may have removed messages from before the snapshot that only the discarded entries had settled.
+		if t.bodies.Load() != nil && r.Stats()["last_snapshot_index"] != "0" {
+			return t.resynchronize()
+		}
+		t.all.cfg.Diverged(t.group, false)
+	}
+	if applied.term == request.Term { // this leader has replaced whatever it had to
+		t.divergence.compared.Store(true)
+	}
+	if exact && t.divergence.compared.Load() && (theirs == applied || applied.term == request.Term) {
+		t.divergence.verified.Store(request.Term)
+	}
+	return nil
+}
+
+// checkSnapshotHistory is checkHistory for the last entry of a snapshot.
+func (t *Transport) checkSnapshotHistory(head *pb.RaftSnapshotHead) error {
+	r := t.raft.Load()
+	if r == nil {
+		return nil
+	}
+	if applied, _ := t.lastApplied(r); head.Term >= r.CurrentTerm() && applied.contradicts(position{head.LastLogTerm, head.LastLogIndex}) {
+		return t.diverged(applied.index)
+	}
+	return nil
+}
+
+// lacks reports whether this leader's history has gone past a follower's last applied command without it.
+func (t *Transport) lacks(a *pb.RaftSnapshotAnswer) bool {
+	applied := lineage.Point{Term: a.AppliedTerm, Began: a.AppliedTermBegan, Index: a.AppliedIndex}
+	last, contained := t.all.cfg.Lineage(t.group, applied)
+	return !contained && last.Index >= applied.Index
+}
+
+// diverged reports that the leader lacks an applied entry, and has the replica resynchronized.
+func (t *Transport) diverged(applied uint64) error {
+	t.all.cfg.Reverts.Note(revert.Event{
+		Cause: "replica_diverged",
+		What:  fmt.Sprintf("this node had applied entries of %s, up to index %d, that the leader lacks, so it resynchronizes its replica", groupName(t.group), applied),
+		Loss:  lossOf(t.group) + " after the moment that the other replicas went back to",
+	})
+	return t.resynchronize()
+}
+
+// resynchronize cuts the replica off, so that it acknowledges nothing more, and has it replaced.
+func (t *Transport) resynchronize() error {
+	if t.ctx.Err() == nil {
+		t.Close()
+		t.all.cfg.Diverged(t.group, true)
+	}
+	return errDiverged
+}
+
+// discardsCommitted reports whether a request replaces entries that may have been committed before the replica was opened. A restarted
+// replica does not know its commit index. An ordinary leader has all committed entries, so only a leader counts whose term was taken from
+// the clock after the entries were written. That leader was elected by restarted nodes.
+func (t *Transport) discardsCommitted(request *raft.AppendEntriesRequest) bool {
+	end := t.divergence.opened
+	if t.divergence.compared.Load() || request.PrevLogTerm > end.term {
+		return false // Raft goes back to an earlier entry
+	}
+	var replacing *raft.Log
+	for _, e := range request.Entries {
+		if replacing == nil && e.Term > end.term {
+			replacing = e
+		}
+	}
+	if replacing == nil && nearest(request, end.index) != end {
+		return false
+	}
+	if t.divergence.compared.Swap(true) || replacing == nil || replacing.Index > end.index {
+		return false
+	}
+	var first, last raft.Log
+	if t.entries.GetLog(replacing.Index, &first) != nil || t.entries.GetLog(end.index, &last) != nil || last.Term != end.term ||
+		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= lineage.TermFloor(last.AppendedAt.UnixNano()) {
+		return false
+	}
+	if first.Index < last.Index { // a crash often leaves one entry that was never committed
+		t.all.cfg.Reverts.Note(revert.Event{
+			Cause: "entries_discarded",
+			What:  fmt.Sprintf("this node discarded the last %d entries of %s, because the other replicas had restarted without them", last.Index-first.Index+1, groupName(t.group)),
+			Loss: fmt.Sprintf("%s from %s to %s, if disks were restored, and nothing if the nodes only crashed",
+				lossOf(t.group), first.AppendedAt.UTC().Format(time.RFC3339), last.AppendedAt.UTC().Format(time.RFC3339)),
+		})
+	}
+	return true
+}
+
+// checkFollower notices that a follower has come back with a shorter log than it had acknowledged to this leader.
+func (t *Transport) checkFollower(term uint64, id string, sent time.Time, last uint64) {
+	before, r := t.Progress(id), t.raft.Load()
+	if r == nil || last >= min(before.LastIndex, r.CommitIndex()) || !sent.After(before.At) || !t.lease.acknowledgedIn(term, id) {
+		return
+	}
+	if last == 0 { // the replica was discarded, and starts again
+		t.progress.forget(id)
+	} else if c := t.all.cfg.Conns.find(id); c != nil && c.cameUp.within(time.Since(before.At)) {
+		t.all.cfg.Reverts.Note(nodeReverted(id))
+	}
+}
+
+func nodeReverted(serverID string) revert.Event {
+	return revert.Event{
+		Cause: "node_reverted",
+		What:  "node " + security.NodeName(serverID) + " came back with an older copy of its data directory, and catches up from the other replicas",
+		Loss:  "what only that node had stored since the copy, such as the messages of its queues with one replica",
+	}
+}
+
+func groupName(group uint64) string {
+	if group == 0 {
+		return "the meta group"
+	}
+	return fmt.Sprintf("queue group %d", group)
+}
+
+func lossOf(group uint64) string {
+	if group == 0 {
+		return "the changes to definitions and users"
+	}
+	return "the publishes and acknowledgements in that group's queues"
+}

@@ -1,0 +1,244 @@
+package peer
+
+import (
+	"bytes"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/revert"
+)
+
+// divergences records what a node finds out about reverted disks.
+type divergences struct {
+	*revert.Record
+	mu     sync.Mutex
+	resync []bool
+}
+
+func newDivergences() *divergences {
+	return &divergences{Record: revert.NewRecord(slog.New(slog.DiscardHandler))}
+}
+
+func (d *divergences) option(_ *Identity, sc *ServerConfig, _ *ConnsConfig, tc *TransportsConfig) {
+	sc.Reverts, tc.Reverts = d.Record, d.Record
+	tc.Diverged = func(_ uint64, resync bool) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.resync = append(d.resync, resync)
+	}
+}
+
+func (d *divergences) want(t *testing.T, resync []bool, causes ...string) {
+	t.Helper()
+	synctest.Wait()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var got []string
+	for _, e := range d.Events() {
+		got = append(got, e.Cause)
+	}
+	if !slices.Equal(d.resync, resync) || !slices.Equal(got, causes) {
+		t.Errorf("calls of Diverged = %v and events = %v, want %v and %v", d.resync, got, resync, causes)
+	}
+}
+
+// diskWith returns a replica's store that has the first configuration, and one command for each of the terms.
+func diskWith(t *testing.T, terms ...uint64) *raft.InmemStore {
+	var conf raft.Configuration
+	for _, v := range voters {
+		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(v), Address: raft.ServerAddress(v)})
+	}
+	store := raft.NewInmemStore()
+	must(t, store.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(conf)}))
+	for i, term := range terms {
+		must(t, store.StoreLog(&raft.Log{Index: uint64(i + 2), Term: term, Data: []byte{byte(term)}, AppendedAt: time.Now().Add(-time.Minute)}))
+		must(t, store.SetUint64([]byte("CurrentTerm"), term))
+	}
+	return store
+}
+
+func neverCampaigns(c *raft.Config) { c.HeartbeatTimeout, c.ElectionTimeout = time.Hour, time.Hour }
+
+func awaitElected(t *testing.T, members ...*member) *member {
+	t.Helper()
+	for range 600 {
+		for _, m := range members {
+			if m.raft.State() == raft.Leader {
+				return m
+			}
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+	t.Fatal("no leader was elected")
+	return nil
+}
+
+func TestAFollowerDoesNotAcknowledgeEntriesThatDifferFromItsAppliedOnes(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		prev, prevTerm uint64
+		terms          []uint64
+	}{
+		{"entries before its last one", 2, 2, []uint64{9}},
+		{"entries that go further", 2, 2, []uint64{9, 9, 9}},
+		{"a probe of its last entry", 4, 9, nil},
+		{"a last entry of an older term", 4, 1, []uint64{9}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				network, found := memconn.New(), newDivergences()
+				from := startNode(t, network, "a@1", 1).transports.Transport(1)
+				defer from.Close()
+				f := led{t: t, from: from, member: startMember(t, startNode(t, network, "b@1", 1, found.option), 1, voters, raft.NewInmemStore(), neverCampaigns)}
+				f.take(2, 1, 1, 4, 2, 2, 2)
+				r := &raft.AppendEntriesRequest{Term: 9, PrevLogEntry: c.prev, PrevLogTerm: c.prevTerm, LeaderCommitIndex: 2}
+				for i, term := range c.terms {
+					r.Entries = append(r.Entries, &raft.Log{Index: c.prev + 1 + uint64(i), Term: term})
+				}
+				var resp raft.AppendEntriesResponse
+				if err := from.AppendEntries("b@1", "b@1", r, &resp); err == nil {
+					t.Errorf("the follower responded with %+v, want an error", resp)
+				}
+				found.want(t, []bool{true}, "replica_diverged")
+			})
+		})
+	}
+}
+
+// The entries that differ are compacted on the leader, so only the lineage shows the difference.
+func TestAFollowerRefusesASnapshotOfAnotherHistory(t *testing.T) {
+	for _, same := range []bool{true, false} {
+		bubble(t, func(t *testing.T) {
+			network, found := memconn.New(), newDivergences()
+			history := func(began int64, index uint64) nodeOption {
+				var h lineage.History
+				h.Note(2, index, began)
+				return func(_ *Identity, _ *ServerConfig, _ *ConnsConfig, tc *TransportsConfig) {
+					tc.Lineage = func(_ uint64, p lineage.Point) (lineage.Point, bool) { return h.Last(), h.Contains(p) }
+				}
+			}
+			from := startNode(t, network, "a@1", 1, history(map[bool]int64{true: 7, false: 8}[same], 50)).transports.Transport(1)
+			defer from.Close()
+			f := led{t: t, from: from, member: startMember(t, startNode(t, network, "b@1", 1, found.option, history(7, 4)), 1, voters, raft.NewInmemStore(), neverCampaigns)}
+			f.take(2, 1, 1, 4, 2, 2, 2)
+			var resp raft.InstallSnapshotResponse
+			err := from.InstallSnapshot("b@1", "b@1", &raft.InstallSnapshotRequest{
+				SnapshotVersion: 1, Term: 9, LastLogIndex: 50, LastLogTerm: 9, ConfigurationIndex: 1,
+				Configuration: raft.EncodeConfiguration(f.raft.GetConfiguration().Configuration()),
+			}, &resp, bytes.NewReader(nil))
+			if (err == nil && resp.Success) != same {
+				t.Errorf("same history: %v; InstallSnapshot = %+v, %v", same, resp, err)
+			}
+			if same {
+				found.want(t, nil)
+			} else {
+				found.want(t, []bool{true}, "replica_diverged")
+			}
+		})
+	}
+}
+
+// Two nodes go back to term 2. The third returns later from the abandoned history, whose last term is 5.
+func TestAnAbandonedHistoryCannotReplaceNewEntries(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		network, found := memconn.New(), newDivergences()
+		a := startMember(t, startNode(t, network, "a@1", 9), 1, voters, diskWith(t, 2))
+		b := startMember(t, startNode(t, network, "b@1", 9), 1, voters, diskWith(t, 2))
+		first := awaitElected(t, a, b)
+		must(t, first.raft.Apply([]byte{99}, 0).Error())
+		first.kill(network)
+		survivor := map[*member]*member{a: b, b: a}[first]
+		c := startMember(t, startNode(t, network, "c@1", 9, found.option), 1, voters, diskWith(t, 2, 3, 5))
+		must(t, awaitElected(t, survivor, c).raft.Barrier(0).Error())
+		time.Sleep(5 * time.Second)
+		led{t: t, member: survivor}.wantApplied(2, 99)
+		led{t: t, member: c}.wantApplied(2, 99)
+		found.want(t, []bool{false}, "entries_discarded")
+	})
+}
+
+func TestRestartedNodesElectTheLongestLogUnlessItAbstains(t *testing.T) {
+	for _, abstains := range []bool{false, true} {
+		for range 10 {
+			bubble(t, func(t *testing.T) {
+				network := memconn.New()
+				var members []*member
+				for i, v := range voters {
+					n := startNode(t, network, v, 9)
+					for _, earlier := range members { // as gossip does
+						_, err := n.conns.Conn(earlier.id)
+						must(t, err)
+						_, err = earlier.conns.Conn(v)
+						must(t, err)
+					}
+					members = append(members, startMember(t, n, 1, voters, diskWith(t, []uint64{2, 2, 2}[:i+1]...)))
+				}
+				want := members[2]
+				if abstains {
+					want.transports.Abstain()
+					want = members[1]
+				}
+				if got := awaitElected(t, members...); got != want {
+					t.Errorf("with abstention: %v; %s was elected, want %s", abstains, got.id, want.id)
+				}
+			})
+		}
+	}
+}
+
+func TestARevertedFollowerIsReportedAndCausesNoElection(t *testing.T) {
+	for _, reverted := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			network, found := memconn.New(), newDivergences()
+			members := cluster(t, network, found.option)
+			leader := awaitElected(t, members...)
+			must(t, leader.raft.Apply([]byte{1}, 0).Error())
+			time.Sleep(time.Second)
+			term, old := leader.raft.CurrentTerm(), members[slices.IndexFunc(members, func(m *member) bool { return m != leader })]
+			old.kill(network)
+			disk := old.store
+			if reverted {
+				disk = diskWith(t)
+			}
+			again := startMember(t, startNode(t, network, old.id, 9), 1, voters, disk)
+			time.Sleep(10 * time.Second)
+			led{t: t, member: again}.wantApplied(1)
+			if got := leader.raft.CurrentTerm(); got != term {
+				t.Errorf("the term went from %d to %d", term, got)
+			}
+			if reverted {
+				found.want(t, nil, "node_reverted")
+			} else {
+				found.want(t, nil)
+			}
+		})
+	}
+}
+
+func TestANodeThatHasForgottenItsPreviousRunIsReported(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		network, found := memconn.New(), newDivergences()
+		startNode(t, network, "a@1", 1, found.option)
+		run := func(previous, epoch uint64) {
+			n := startNode(t, network, "b@1", epoch, func(id *Identity, _ *ServerConfig, _ *ConnsConfig, _ *TransportsConfig) { id.Previous = previous })
+			if _, err := n.conns.Conn("a@1"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			n.stop()
+		}
+		run(0, 1)
+		run(1, 20)
+		found.want(t, nil)
+		run(1, 30)
+		found.want(t, nil, "node_reverted")
+	})
+}

@@ -1,0 +1,46 @@
+package node
+
+import (
+	"errors"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
+)
+
+var errDiverged = errors.New("the replica has entries that its leader lacks")
+
+// lineageOf implements peer.TransportsConfig.Lineage.
+func (b *builder) lineageOf(group uint64, earlier lineage.Point) (last lineage.Point, contained bool) {
+	if group == metaGroup {
+		return b.cluster.Meta.Mirror().Lineage(earlier)
+	}
+	if g, open := b.cluster.Host.Group(group); open {
+		g.Locked(func(s *queue.State) { last, contained = s.Lineage().Last(), s.Lineage().Contains(earlier) })
+	}
+	return last, contained
+}
+
+// onDivergence implements peer.TransportsConfig.Diverged.
+func (b *builder) onDivergence(group uint64, resync bool) {
+	restart := false
+	switch {
+	case group == metaGroup && resync:
+		if err := b.stores.DiscardMeta(); err != nil { // the next start finds the divergence again
+			b.cfg.Logger.Error("cannot mark the meta group's replica for resynchronization", "error", err)
+		}
+		restart = true // the store can be replaced only at a start
+	case group == metaGroup:
+		b.cluster.Transports.Abstain()
+	case resync:
+		// If the replica has served in this process, its consumers may hold messages whose numbers now belong to other messages.
+		g, open := b.cluster.Host.Group(group)
+		restart = open && g.Stats().Committed > 0
+		if err := b.cluster.Host.Rebuild(group, errDiverged); err != nil {
+			b.cfg.Logger.Error("replica did not stop cleanly", "group", group, "error", err)
+		}
+	}
+	if restart {
+		b.diverged.Store(true)
+		b.halt()
+	}
+}
