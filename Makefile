@@ -158,7 +158,7 @@ fuzz: ## run each fuzz target for $(FUZZTIME)
 	@./test/fuzz $(FUZZTIME)
 
 sim: ## simulate more fault schedules: make sim SCHEDULES=5000
-	$(GO) test -tags system ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -seam-campaigns=$(SCHEDULES) -lasting-campaigns=$$(($(SCHEDULES) / 2)) -round-trips=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
+	$(GO) test -tags system ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -seam-campaigns=$(SCHEDULES) -lasting-campaigns=$$(($(SCHEDULES) / 2)) -revert-campaigns=$(SCHEDULES) -round-trips=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
 
 model: ## check random command sequences against the queue model: make model CHECKS=1000000
 	$(GO) test ./broker/queue -count=1 -timeout 0 -run 'TestReplicasAgree' -rapid.checks=$(CHECKS)

@@ -47,6 +47,8 @@ type campaign struct {
 	bed     *testbed.Testbed
 	clients *workload.Clients
 	untimed bool
+	// revertRounds counts the rounds of reverts that have begun.
+	revertRounds int
 	// mayExit is indexed by node number. An entry is true during a disk fault, when the node's process is allowed to exit.
 	mayExit [maxNodes + 1]atomic.Bool
 }
@@ -103,6 +105,10 @@ func nodeFlags(cfg Config) (flags []string) {
 }
 
 func (c *campaign) run(ctx context.Context, cfg Config) error {
+	underLoad, rounds, err := phases(cfg)
+	if err != nil {
+		return err
+	}
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
@@ -121,13 +127,18 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 	running.Go(func() { c.clients.Run(clientCtx) })
 
 	seams := &seamRounds{clients: c.clients, enabled: cfg.uses(workload.Seams)}
-	err := c.injectFaults(ctx, cfg, seams)
+	err = c.injectFaults(ctx, cfg, underLoad, seams)
 	c.abortOn(seams.finish(ctx))
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	c.abortOn(err)
-	return c.drain(ctx)
+	if drainErr := c.drain(ctx); drainErr != nil || err != nil {
+		return drainErr
+	}
+	stopClients()
+	running.Wait()
+	return c.runRevertRounds(ctx, cfg, rounds)
 }
 
 func (c *campaign) abortOn(err error) {
@@ -140,16 +151,12 @@ func (c *campaign) recordExit(e testbed.Exit) {
 	c.rec.Record(history.Event{Type: history.Exit, Node: e.Node, Detail: e.Detail, Explained: !e.Panicked && c.mayExit[e.Node].Load()})
 }
 
-func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRounds) error {
-	kinds, err := selectFaults(cfg.Faults)
-	if err != nil {
-		return err
-	}
+func (c *campaign) injectFaults(ctx context.Context, cfg Config, faults phase, seams *seamRounds) (err error) {
 	if err := c.recover(ctx); err != nil {
 		return err
 	}
-	end, onlyKills := c.rec.Now()+cfg.Duration, true
-	for planned := range plan(cfg.Seed, cfg.Nodes, kinds) {
+	end, onlyKills := c.rec.Now()+faults.duration, true
+	for planned := range plan(cfg.Seed, cfg.Nodes, faults.kinds) {
 		if err := wait.Sleep(ctx, quietPeriod); err != nil || c.rec.Now() >= end {
 			return err
 		}
@@ -160,7 +167,7 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRoun
 			planned = planned.withGapLimit()
 		}
 		if planned.kind.lasting {
-			if planned, err = c.aim(ctx, planned); err != nil {
+			if planned, err =c.aim(ctx, planned); err != nil {
 				return err
 			}
 		}

@@ -8,11 +8,12 @@ import (
 )
 
 // faultKind describes one kind of fault. A cluster with three replicas must survive every kind without losing a confirmed message. No fault
-// destroys synced data on more than one node at a time.
+// destroys synced data on more than one node at a time. The rounds of reverts are the exception to both.
 type faultKind struct {
 	faultScript
 	needs   capability
 	lasting bool
+	reverts bool
 }
 
 // faultScript says what a kind of fault does, how often and for how long.
@@ -35,9 +36,9 @@ func faultKinds() (kinds []faultKind) {
 		kinds = append(kinds, k)
 	}
 	for _, k := range lastingKinds() {
-		kinds = append(kinds, faultKind{faultScript{name: k.name, weight: 1, victims: k.victims, script: k.script}, k.needs, true})
+		kinds = append(kinds, faultKind{faultScript{name: k.name, weight: 1, victims: k.victims, script: k.script}, k.needs, true, false})
 	}
-	return kinds
+	return append(kinds, revertKinds()...)
 }
 
 // temporaryFaults returns the faults that end after a planned time.

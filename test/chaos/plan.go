@@ -71,7 +71,7 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 		for _, k := range kinds {
 			deck = append(deck, slices.Repeat([]faultKind{k}, k.weight)...)
 		}
-		for {
+		for len(deck) > 0 {
 			rng.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
 			for _, k := range deck {
 				order := rng.Perm(nodes)
@@ -96,7 +96,7 @@ type corruptNode int
 // aim redirects a fault that destroys data to the already corrupt node, if any, by moving that node to order[0]. It then updates n.
 func (n *corruptNode) aim(k faultKind, order []int) {
 	wipes := strings.HasPrefix(k.name, "wipe")
-	if !wipes && !strings.HasPrefix(k.name, "bit-flip") {
+	if !wipes && !k.reverts && !strings.HasPrefix(k.name, "bit-flip") {
 		return
 	}
 	if i := slices.Index(order, int(*n)-1); i > 0 {
@@ -113,8 +113,19 @@ func (n *corruptNode) aim(k faultKind, order []int) {
 // The groups of faults, which Config.Faults accepts beside the names of kinds.
 const (
 	Lasting   = "lasting"   // the faults that stay until the progress check has ended
+	Reverts   = "reverts"   // the faults that take disks back in time
 	Temporary = "temporary" // all others
 )
+
+func (k faultKind) group() string {
+	switch {
+	case k.lasting:
+		return Lasting
+	case k.reverts:
+		return Reverts
+	}
+	return Temporary
+}
 
 // FaultNames lists the kinds of faults.
 func FaultNames() (names []string) {
@@ -138,13 +149,13 @@ func selectFaults(names []string) (kinds []faultKind, err error) {
 		return faultKinds(), nil
 	}
 	for _, name := range names {
-		if name == Lasting || name == Temporary {
-			kinds = append(kinds, slices.DeleteFunc(faultKinds(), func(k faultKind) bool { return k.lasting != (name == Lasting) })...)
+		if name == Lasting || name == Reverts || name == Temporary {
+			kinds = append(kinds, slices.DeleteFunc(faultKinds(), func(k faultKind) bool { return k.group() != name })...)
 			continue
 		}
 		k, ok := findFault(name)
 		if !ok {
-			return nil, fmt.Errorf("unknown fault %q; choose from %s, %s, %s", name, Lasting, Temporary, strings.Join(FaultNames(), ", "))
+			return nil, fmt.Errorf("unknown fault %q; choose from %s, %s, %s, %s", name, Lasting, Reverts, Temporary, strings.Join(FaultNames(), ", "))
 		}
 		kinds = append(kinds, k)
 	}

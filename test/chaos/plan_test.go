@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // firstDeck returns a seed's first cycle of faults, in which each kind of fault occurs as often as its weight says.
@@ -80,6 +81,22 @@ func TestAimedFaultKeepsAllNodes(t *testing.T) {
 	for _, p := range firstDeck(7) {
 		if p = p.aimedAt(2); p.a != 2 || !slices.Equal(slices.Sorted(slices.Values(p.others())), []int{1, 3}) {
 			t.Fatalf("a fault aimed at n2 has the target n%d and the order %v", p.a, p.order)
+		}
+	}
+}
+
+func TestRoundsOfRevertsShareTheDuration(t *testing.T) {
+	for _, test := range []struct {
+		faults            []string
+		underLoad, rounds time.Duration
+	}{
+		{nil, 24 * time.Minute, 6 * time.Minute},
+		{[]string{Temporary, Lasting, "old-disk"}, 30 * time.Minute, 0},
+		{[]string{"revert-all"}, 0, 30 * time.Minute},
+	} {
+		underLoad, rounds, err := phases(Config{Duration: 30 * time.Minute, Faults: test.faults})
+		if err != nil || underLoad.duration != test.underLoad || rounds.duration != test.rounds {
+			t.Errorf("the phases of %v take %v and %v with the error %v, want %v and %v", test.faults, underLoad.duration, rounds.duration, err, test.underLoad, test.rounds)
 		}
 	}
 }

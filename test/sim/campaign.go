@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/reverts"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -42,7 +43,7 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 				first = exclusiveKinds[n]
 			}
 		}
-		if slices.Contains(exclusiveKinds, first) {
+		if slices.Contains(exclusiveKinds, first) || first == reverts.OneDisk || first == reverts.EmptyDirectory {
 			episodes = append(episodes, episode{{Kind: first, On: rng.IntN(machines), For: upTo(rng, 2*time.Second)}})
 			continue
 		}
@@ -70,7 +71,8 @@ func (e episode) victims() []int {
 		switch strings.TrimPrefix(e[0].Kind, "long") {
 		case "proxy", "slowdisk", "slowlinks", "full":
 			return nil
-		case "kill", "powercut", "restart", "flap", "hang", "eio", "flip", "freeze", "wipe", "pause", "isolate", "reject", "overtake":
+		case "kill", "powercut", "restart", "flap", "hang", "eio", "flip", "freeze", "wipe", "pause", "isolate", "reject", "overtake",
+			reverts.OneDisk, reverts.EmptyDirectory:
 			return []int{e[0].On + 1}
 		}
 	}
@@ -271,6 +273,10 @@ func (k *campaign) runFaults(ctx context.Context, e episode) bool {
 		time.Sleep(f.For)
 		m.Wipe()
 		m.Start()
+	case reverts.OneDisk:
+		return k.succeeded(k.reverts(rand.New(rand.NewPCG(uint64(f.For), 0))).OneDisk(ctx, f.On+1))
+	case reverts.EmptyDirectory:
+		return k.succeeded(k.reverts(rand.New(rand.NewPCG(uint64(f.For), 0))).EmptyDirectory(ctx, f.On+1))
 	case "rolling":
 		return k.c.rolling(rand.New(rand.NewPCG(uint64(f.For), 0)))
 	default:

@@ -23,6 +23,7 @@ var (
 	featureCampaigns  = flag.Int("feature-campaigns", 1, "how many campaigns with the feature workloads to run")
 	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
 	lastingCampaigns  = flag.Int("lasting-campaigns", 5, "how many campaigns with a lasting fault to run")
+	revertCampaigns   = flag.Int("revert-campaigns", 0, "how many campaigns with reverted disks to run")
 	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
 	withTiering       = flag.Bool("tiering", true, "tier the streams of the seam and standby campaigns, unless the seed is divisible by 5")
 	withMoves         = flag.Bool("moves", false, "move queues in the AMQP, protocol and feature campaigns too")
@@ -80,6 +81,10 @@ func TestLastingCampaigns(t *testing.T) {
 		defer mu.Unlock()
 		total.Add(stats)
 	})
+}
+
+func TestRevertCampaigns(t *testing.T) {
+	runSeeds(t, *revertCampaigns, func(t testing.TB, seed uint64, trace bool) { RevertCampaign(t, seed, *onlyFault, trace) })
 }
 
 func isTiered(seed uint64) bool { return *withTiering && seed%5 != 0 }

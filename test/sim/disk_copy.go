@@ -13,7 +13,11 @@ func (m *Machine) files() *memfs.FS {
 func (m *Machine) copyDisk() *disk {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d := m.disk
+	return m.disk.clone()
+}
+
+// clone copies the node's identity too, so its epoch goes back with the disk.
+func (d *disk) clone() *disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	stores := make(map[string]*raftState)

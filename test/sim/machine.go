@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/test/chaos/history"
@@ -82,7 +83,7 @@ func (m *Machine) Start() {
 		m.powerLoss = false
 	}
 	m.disk.mu.Lock()
-	m.disk.epoch++
+	m.disk.epoch = lineage.NextEpoch(m.disk.epoch, m.wallClock().UnixNano(), rand.Uint64())
 	files := m.disk.files
 	m.disk.mu.Unlock()
 	files.Slow(m.sync)

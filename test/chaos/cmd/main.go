@@ -39,7 +39,7 @@ func run() (passed bool, err error) {
 	flag.StringVar(&cfg.Warren, "warren", "", "`path` of the program under test (default: $WARREN_BIN, or a build of this tree)")
 	flag.BoolVar(&cfg.Untimed, "untimed", false, "check no bounds on real time, for a slow or busy machine")
 	flag.StringVar(&cfg.Out, "out", "", "`directory` for the history and node logs (default: a temporary one, kept on failure)")
-	flag.Func("faults", "comma-separated `kinds` of faults, or the groups "+chaos.Lasting+" and "+chaos.Temporary+" (default: all of "+strings.Join(chaos.FaultNames(), ", ")+")", func(list string) error {
+	flag.Func("faults", "comma-separated `kinds` of faults, or the groups "+chaos.Lasting+", "+chaos.Reverts+" and "+chaos.Temporary+" (default: all of "+strings.Join(chaos.FaultNames(), ", ")+")", func(list string) error {
 		cfg.Faults = strings.Split(list, ",")
 		return nil
 	})

@@ -13,7 +13,7 @@ type Kind string
 // The kinds of violations.
 const (
 	// Lost means that a confirmed message never arrived in a queue that it was routed to, and no setting or counted discard explains that.
-	// It also covers a stream that ends up with fewer messages than it must keep.
+	// It also covers a stream that ends up with fewer messages than it must keep. Ledger.excuseReverted has the exception for reverted disks.
 	Lost Kind = "lost"
 	// Stuck means that work was overdue on a healthy cluster (see Ledger.Overdue), that a queue or its dead letters could not be drained, or
 	// that a stored offset never reached the end of its stream.

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -38,6 +39,8 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 //
 // The original can be much later if its node is paused just before writing it to the socket. Any delay is therefore accepted if the message
 // was published before that node's pause and redelivered during the pause.
+//
+// A delivery that a revert may have erased from a majority of disks does not count, because the queue cannot know of it.
 func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	type seen struct {
 		first     Event
@@ -45,8 +48,11 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	}
 	copies := map[copyID]*seen{}
 	pausedAt, resumedAt := map[int]time.Duration{}, map[int]time.Duration{}
+	disks := newDisks()
 	for _, e := range events {
-		switch e.Type {
+		switch erasedAfter := disks.apply(e); e.Type {
+		case DisksReverted:
+			maps.DeleteFunc(copies, func(_ copyID, s *seen) bool { return s.first.At >= erasedAfter })
 		case Paused:
 			pausedAt[e.Node], resumedAt[e.Node] = e.At, math.MaxInt64
 		case Resuming:

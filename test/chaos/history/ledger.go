@@ -60,6 +60,7 @@ type Ledger struct {
 	trimmed    map[string]bool                  // streams with retention
 	open       map[copyID]time.Duration         // start times of open QoS 2 handshakes; copyID.queue is "" on the publisher's side
 	lastRead   map[retainedReader]time.Duration // start time of each reader's newest successful subscription
+	disks      disks
 }
 
 // NewLedger returns an empty ledger.
@@ -67,7 +68,7 @@ func NewLedger() *Ledger {
 	return &Ledger{
 		rules: map[string]Rules{}, publishers: map[string]*progress{}, messages: map[messageID]*message{},
 		unanswered: map[messageID]bool{}, delivered: map[copyID]bool{}, owed: map[copyID]bool{}, lostQueues: map[string]bool{},
-		open: map[copyID]time.Duration{}, lastRead: map[retainedReader]time.Duration{}, trimmed: map[string]bool{},
+		open: map[copyID]time.Duration{}, lastRead: map[retainedReader]time.Duration{}, trimmed: map[string]bool{}, disks: newDisks(),
 	}
 }
 
@@ -138,6 +139,8 @@ func (l *Ledger) Apply(e Event) {
 		}
 	case QueueLost:
 		l.lostQueues[e.Queue] = true
+	case Replicated, DiskCopied, DisksReverted:
+		l.excuseReverted(e)
 	}
 }
 
