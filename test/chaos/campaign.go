@@ -167,7 +167,7 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, faults phase, s
 			planned = planned.withGapLimit()
 		}
 		if planned.kind.lasting {
-			if planned, err =c.aim(ctx, planned); err != nil {
+			if planned, err = c.aim(ctx, planned); err != nil {
 				return err
 			}
 		}
