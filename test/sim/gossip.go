@@ -6,8 +6,11 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
@@ -15,9 +18,17 @@ import (
 
 // gossipTransport applies the firewall rules, impairments and CPU quotas of the cluster's TCP network to gossip.
 type gossipTransport struct {
-	*memnet.Transport
-	m *Machine
+	port *atomic.Pointer[memnet.Transport] // replaced when the node restarts within its process
+	m    *Machine
 }
+
+func (t gossipTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
+	return t.port.Load().FinalAdvertiseAddr(ip, port)
+}
+
+func (t gossipTransport) PacketCh() <-chan *memberlist.Packet { return t.port.Load().PacketCh() }
+func (t gossipTransport) StreamCh() <-chan net.Conn           { return t.port.Load().StreamCh() }
+func (t gossipTransport) Shutdown() error                     { return t.port.Load().Shutdown() }
 
 func (t gossipTransport) WriteTo(b []byte, to string) (time.Time, error) {
 	rule, path := t.m.c.network.Faults(t.m.host, t.m.c.addresses.route(to))
@@ -25,12 +36,13 @@ func (t gossipTransport) WriteTo(b []byte, to string) (time.Time, error) {
 		return time.Now(), nil
 	}
 	delay := max(t.m.c.throttledFor(path.From), t.m.c.throttledFor(path.To))
+	port := t.port.Load()
 	if delay <= 0 {
-		return t.Transport.WriteTo(b, to)
+		return port.WriteTo(b, to)
 	}
 	b = slices.Clone(b)
 	time.AfterFunc(delay, func() {
-		if _, err := t.Transport.WriteTo(b, to); err != nil {
+		if _, err := port.WriteTo(b, to); err != nil {
 			t.m.c.failure("%s: gossip: %v", t.m.Name, err)
 		}
 	})
@@ -47,7 +59,7 @@ func (t gossipTransport) DialTimeout(to string, timeout time.Duration) (net.Conn
 		time.Sleep(timeout)
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 	}
-	conn, err := t.Transport.DialTimeout(to, timeout)
+	conn, err := t.port.Load().DialTimeout(to, timeout)
 	if err != nil {
 		return nil, err
 	}

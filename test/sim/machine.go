@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -22,9 +21,7 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/cluster/membership/memnet"
-	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node"
-	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/test/chaos/history"
@@ -60,15 +57,15 @@ type process struct {
 	files        *memfs.FS
 	writes       writes
 	metaWrites   atomic.Int64
-	gossip       *memnet.Transport
+	gossip       atomic.Pointer[memnet.Transport]
+	opened       bool // see openIdentity; guarded by the machine's lock
 	cancel       context.CancelFunc
 	dead         atomic.Bool // disconnected from the network
 	detached     atomic.Bool // disconnected from the disk; set under the disk's lock
 	exitExpected atomic.Bool
-	ready        chan struct{}
-	ended        chan struct{} // node.Run has returned, and the machine can start another process
-	err          error         // the result of node.Run
-	node         *node.Node    // set before the ready channel is closed
+	ended        chan struct{}             // node.Run has returned, and the machine can start another process
+	err          error                     // the result of node.Run
+	node         atomic.Pointer[node.Node] // nil until the node is ready
 }
 
 // Start starts the node's process.
@@ -83,21 +80,16 @@ func (m *Machine) Start() {
 		m.powerLoss = false
 	}
 	m.disk.mu.Lock()
-	m.disk.epoch = lineage.NextEpoch(m.disk.epoch, m.wallClock().UnixNano(), rand.Uint64())
 	files := m.disk.files
 	m.disk.mu.Unlock()
 	files.Slow(m.sync)
-	gossip, err := m.c.gossip.Listen(m.c.addresses.ip(m.host) + gossipPort)
-	if err != nil {
+	p := &process{machine: m, files: files, ended: make(chan struct{})}
+	if err := p.boot(); err != nil {
 		m.c.tb.Errorf("%s: %v", m.Name, err)
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{
-		machine: m, files: files, gossip: gossip, cancel: cancel,
-		ready: make(chan struct{}), ended: make(chan struct{}),
-	}
-	m.process = p
+	m.process, p.cancel = p, cancel
 	m.c.onChange(m, history.Returning)
 	m.c.logger.Info("-- process starts", "node", m.Name, "epoch", m.disk.epoch)
 	m.c.running.Go(func() {
@@ -151,8 +143,8 @@ func (m *Machine) end(p *process, powerLoss bool) {
 	p.dead.Store(true)
 	if powerLoss {
 		m.c.network.Vanish(m.host)
-		p.gossip.Crash()
-	} else if err := p.gossip.Shutdown(); err != nil {
+		p.gossip.Load().Crash()
+	} else if err := p.gossip.Load().Shutdown(); err != nil {
 		m.c.failure("%s: gossip: %v", m.Name, err)
 	}
 	m.c.network.Kill(m.host) // after a power loss, peers see the reset only when the machine returns
@@ -191,12 +183,7 @@ func (m *Machine) Node() *node.Node {
 	if p == nil {
 		return nil
 	}
-	select {
-	case <-p.ready:
-		return p.node
-	default:
-		return nil
-	}
+	return p.node.Load()
 }
 
 // SlowDisk makes every sync take d.
@@ -276,33 +263,21 @@ func (m *Machine) config(p *process) node.Config {
 		TransientBytes: transientBytes, ReplicateTransient: m.c.replicateTransient, ClusterLimits: m.c.clusterLimits,
 		Logger: slog.New(&nodeHandler{record: m.c.log, name: m.Name, p: p}),
 		World: node.World{
-			Identity: func(string, string) (node.Identity, error) {
-				return identity{m.disk.incarnation, m.disk.epoch, m.disk.fileCopies, m.disk.mounts}, nil
-			},
-			FS:       p.files,
-			Segments: segmentBytes,
-			Listen:   p.listen,
-			Dial:     p.dial,
-			Gossip:   gossipTransport{p.gossip, m},
-			Resolve:  m.c.resolve,
-			MetaStores: func(dir string) (meta.Stores, io.Closer, error) {
-				name := path.Base(dir)
-				if name == "meta" && m.disk.metaCorrupt {
-					return meta.Stores{}, nil, meta.ErrCorrupt
-				}
-				s := p.store(name)
-				return meta.Stores{Log: s, Stable: s, Snapshots: s}, nothing{}, nil
-			},
-			Stable:    func(_ string, timeout time.Duration) (node.Stable, error) { return stable{p, timeout}, nil },
-			Snapshots: func(_ string, group uint64) (raft.SnapshotStore, error) { return p.group(group), nil },
+			Identity:   p.openIdentity,
+			FS:         p.files,
+			Segments:   segmentBytes,
+			Listen:     p.listen,
+			Dial:       p.dial,
+			Gossip:     gossipTransport{&p.gossip, m},
+			Resolve:    m.c.resolve,
+			MetaStores: p.openMeta,
+			Stable:     func(_ string, timeout time.Duration) (node.Stable, error) { return stable{p, timeout}, nil },
+			Snapshots:  func(_ string, group uint64) (raft.SnapshotStore, error) { return p.group(group), nil },
 			DropSnapshots: func(_ string, group uint64) error {
 				p.group(group).drop()
 				return nil
 			},
-			Ready: func(n *node.Node) {
-				p.node = n
-				close(p.ready)
-			},
+			Ready:          p.node.Store,
 			SnapshotLimits: m.c.limits,
 			WallClock:      m.wallClock,
 			NoControl:      true,

@@ -165,7 +165,7 @@ func TestRemoveNodeShrinksToOneNode(t *testing.T) {
 		process = leader.running()
 		process.exitExpected.Store(true)
 		c.Await(time.Minute, "the removed node has exited again", func() bool { return leader.running() == nil })
-		if process.node != nil || !errors.Is(process.err, meta.ErrForgotten) {
+		if process.node.Load() != nil || !errors.Is(process.err, meta.ErrForgotten) {
 			t.Errorf("the removed node served clients again, or ended with %v", process.err)
 		}
 	}, func(c *Cluster) {
