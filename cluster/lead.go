@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -49,6 +50,9 @@ type Leading struct {
 	Freeze  func() queue.Freeze
 	Standby func() bool // as in leader.Config
 	Closing func() bool // as in leader.Config
+	// Propose commits a batch in any queue group. A group needs it to compare its part of a moved queue with that of another group.
+	Propose func(ctx context.Context, group uint64, batch []byte) ([]queue.Result, error)
+	Reverts *revert.Record // may be nil
 	// DroppedOutcomes is the counter for leader.Config.
 	DroppedOutcomes atomic.Uint64
 
@@ -134,6 +138,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	engine := leader.New(cfg)
 	rec := newReconciler(group, l.Self, l.Meta, log, engine, l.Logger)
 	rec.clock, rec.guard = l.Clock, guard
+	rec.relocator.repair = moveRepair{r: rec, propose: l.Propose, reverts: l.Reverts}
 	l.Engines.add(group, term, engine, rec)
 	defer l.Engines.remove(group, engine)
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -20,17 +22,21 @@ const relocationRetry = 100 * time.Millisecond
 
 // relocator runs on a group's leader, and makes the group follow the meta group's decision about each move of a queue. The queue arrives in
 // the group that the definitions name, and leaves all others. Both steps carry the move's number, so outdated definitions can do no harm.
+// A step that waits for another group runs in the background, so that it delays no arrival; see moveRepair.
 type relocator struct {
-	r    *reconciler
-	wake chan struct{}
+	r      *reconciler
+	repair moveRepair
+	wake   chan struct{}
+	jobs   sync.WaitGroup
 
 	mu    sync.Mutex
 	noted map[queue.ID]struct{}
+	busy  map[queue.ID]struct{} // the queues with a background step
 	all   bool
 }
 
 func newRelocator(r *reconciler) *relocator {
-	return &relocator{r: r, wake: make(chan struct{}, 1), noted: make(map[queue.ID]struct{}), all: true}
+	return &relocator{r: r, wake: make(chan struct{}, 1), noted: make(map[queue.ID]struct{}), busy: make(map[queue.ID]struct{}), all: true}
 }
 
 // note records that a queue's move has begun or ended, or that a queue which has moved was deleted. It never blocks.
@@ -50,14 +56,11 @@ func (l *relocator) noteAll() {
 
 // run follows the definitions until ctx ends. The periodic pass finds a copy or a hold that a late request has begun.
 func (l *relocator) run(ctx context.Context) {
+	defer l.jobs.Wait()
 	for {
-		var again <-chan time.Time
-		if err := l.pass(ctx); err == nil {
-			again = tick.Next(reconcileSoon)
-		} else if ctx.Err() == nil {
-			if !errors.Is(err, leader.ErrNotLeading) {
-				l.r.logger.Debug("failed to finish the move of a queue; will retry", "group", l.r.group, "error", err)
-			}
+		again := tick.Next(reconcileSoon)
+		if err := l.pass(ctx); err != nil {
+			l.logFailure(ctx, err)
 			again = time.After(relocationRetry)
 		}
 		select {
@@ -69,29 +72,22 @@ func (l *relocator) run(ctx context.Context) {
 	}
 }
 
-func (l *relocator) pass(ctx context.Context) error {
-	l.mu.Lock()
-	ids, all := slices.Collect(maps.Keys(l.noted)), l.all
-	clear(l.noted)
-	l.all = false
-	l.mu.Unlock()
-	l.r.log.Locked(func(s *queue.State) {
-		if ids = append(ids, s.InTransit()...); all {
-			ids = append(ids, s.Relocated()...)
-		}
-	})
-	if all && l.r.group != TransientGroup {
-		l.r.meta.View(func(t *topology.Topology) {
-			for _, q := range t.QueuesIn(l.r.group) {
-				if q.Move().Number > 0 {
-					ids = append(ids, q.ID)
-				}
-			}
-		})
+func (l *relocator) logFailure(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {
+		l.r.logger.Debug("failed to finish the move of a queue; will retry", "group", l.r.group, "error", err)
 	}
-	slices.Sort(ids)
-	due := slices.DeleteFunc(slices.Compact(ids), func(id queue.ID) bool { step, _ := l.next(id); return step == nil })
-	err := forEach(slices.Values(due), func(id queue.ID) error { return l.follow(ctx, id) })
+}
+
+func (l *relocator) pass(ctx context.Context) error {
+	var due []func(context.Context) error
+	for _, id := range l.candidates() {
+		if step, background := l.next(id); background {
+			l.start(ctx, id)
+		} else if step != nil {
+			due = append(due, step)
+		}
+	}
+	err := forEach(slices.Values(due), func(step func(context.Context) error) error { return step(ctx) })
 	if err != nil {
 		l.mu.Lock()
 		l.all = true
@@ -100,70 +96,147 @@ func (l *relocator) pass(ctx context.Context) error {
 	return err
 }
 
-func (l *relocator) follow(ctx context.Context, id queue.ID) error {
-	step, unsure := l.next(id)
-	if unsure {
-		if err := l.r.meta.Current(ctx); err != nil {
-			return err
+// candidates lists the queues that may need a step.
+func (l *relocator) candidates() []queue.ID {
+	l.mu.Lock()
+	ids, all := slices.Collect(maps.Keys(l.noted)), l.all && l.r.group != TransientGroup
+	clear(l.noted)
+	l.all = false
+	l.mu.Unlock()
+	var others []queue.ID // a restored group may have no record of a queue's move
+	l.r.log.Locked(func(s *queue.State) {
+		if ids = append(ids, s.InTransit()...); all {
+			ids = append(ids, s.Relocated()...)
+			s.Each(func(q *queue.Queue) { others = append(others, q.ID()) })
 		}
-		step, _ = l.next(id)
+	})
+	if all {
+		others = append(others, l.r.defined()...)
 	}
-	if step == nil {
-		return nil
+	for part := range slices.Chunk(others, compareAtOnce) {
+		l.r.meta.View(func(t *topology.Topology) {
+			for _, id := range part {
+				if q := t.QueueByID(id); q != nil && q.Move().Number > 0 {
+					ids = append(ids, id)
+				}
+			}
+		})
 	}
-	return step(ctx)
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
-// next returns the step that the group lacks, or nil. If unsure is set, the group is ahead of this node's definitions. The step is then
-// right only if that is still so after a read barrier, which means that a forced recovery of the meta group has lost a decision.
-func (l *relocator) next(id queue.ID) (step func(context.Context) error, unsure bool) {
-	r := l.r
-	var have queue.Relocation
-	var recorded, exists bool
-	r.log.Locked(func(s *queue.State) {
-		have, recorded = s.Relocation(id)
-		exists = s.Queue(id) != nil
-	})
-	var q *topology.Queue
-	var allocated bool
-	r.meta.View(func(t *topology.Topology) { q, allocated = t.QueueByID(id), id <= t.LastID() })
-	if q == nil {
-		if !recorded || exists { // the reconciler deletes a queue that the group serves
-			return nil, false
-		}
-		return func(ctx context.Context) error { return r.engine.Forget(ctx, id) }, !allocated
+// start takes a queue's background steps, unless that is happening already.
+func (l *relocator) start(ctx context.Context, id queue.ID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, busy := l.busy[id]; busy {
+		return
 	}
-	m, home := q.Move(), q.Group == r.group
-	decided := m.Number
-	if m.Active {
-		decided--
+	l.busy[id] = struct{}{}
+	l.jobs.Go(func() {
+		retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: time.Second}
+		for step, background := l.next(id); background; step, background = l.next(id) {
+			if l.logFailure(ctx, step(ctx)); !wait.Sleep(ctx, retry.Next()) {
+				return
+			}
+		}
+		l.mu.Lock()
+		delete(l.busy, id)
+		l.mu.Unlock()
+		l.note(id)
+	})
+}
+
+// moveState is what a group and this node's definitions have of a queue.
+type moveState struct {
+	id               queue.ID
+	have             queue.Relocation
+	recorded, exists bool
+	proves           bool // the cluster is at level 7
+
+	allocated       bool   // the definitions have issued the ID
+	orphan          bool   // they may have lost the queue, so the group keeps what it has
+	home            uint64 // the group that they name, or 0
+	number, arrival uint64 // as in topology.QueueMove
+	movingTo        uint64 // the target of the active move, or 0
+}
+
+func (r *reconciler) moveState(id queue.ID) moveState {
+	m := moveState{id: id, proves: r.meta.Level() >= level.Seventh}
+	r.log.Locked(func(s *queue.State) {
+		m.have, m.recorded = s.Relocation(id)
+		m.exists, m.proves = s.Queue(id) != nil, m.proves || s.Level() >= level.Seventh
+	})
+	r.meta.View(func(t *topology.Topology) {
+		q := t.QueueByID(id)
+		if m.allocated = id <= t.LastID(); q == nil {
+			m.orphan = m.proves && !m.allocated
+			return
+		}
+		move := q.Move()
+		if m.home, m.number, m.arrival = q.Group, move.Number, move.Arrival; move.Active {
+			m.movingTo = move.To
+		}
+	})
+	return m
+}
+
+// decided returns the highest move number that is not active.
+func (m moveState) decided() uint64 {
+	if m.movingTo != 0 {
+		return m.number - 1
+	}
+	return m.number
+}
+
+// lacksCopy reports whether the queue's own group has missed the move that brought the queue, or a part of it.
+func (m moveState) lacksCopy() bool {
+	return m.have.Partial || m.have.Phase == queue.Gone || m.have.Number < m.arrival
+}
+
+// ahead reports whether the queue's own group has taken a step that the definitions do not explain.
+func (m moveState) ahead() bool {
+	if m.have.Number != m.number {
+		return m.have.Number > m.number
+	}
+	return m.have.Phase == queue.Gone || (m.movingTo != 0 && m.have.Phase != queue.OnHold)
+}
+
+// next returns the step that the group lacks, or nil.
+func (l *relocator) next(id queue.ID) (step func(context.Context) error, background bool) {
+	r := l.r
+	m := r.moveState(id)
+	later := func(repair func(context.Context, moveState) error) (func(context.Context) error, bool) {
+		return func(ctx context.Context) error { return repair(ctx, m) }, true
 	}
 	switch {
-	case exists && !home && recorded && have.Number >= m.Number, have.Phase == queue.OnHold && have.Number > m.Number:
-		// The group has the queue from a move that the definitions lack, and reports that move again.
-		return func(ctx context.Context) error {
-			_, err := r.meta.Apply(ctx, topology.EndMove{ID: id, Number: have.Number + 1, Group: r.group})
-			l.note(id)
-			return err
-		}, true
-	case decided == 0, have.Number > decided:
-		// The group's latest move is undecided.
-		return nil, false
-	case home && (have.Number < decided || have.Phase == queue.OnHold || have.Phase == queue.Copying):
+	case r.group == TransientGroup, !m.recorded && m.number == 0:
+	case m.home == 0 && m.exists: // the reconciler deletes a queue that the group serves
+	case m.home == 0 && m.orphan:
+	case m.home == 0 && !m.allocated:
+		return later(l.repair.forget)
+	case m.home == 0:
+		return func(ctx context.Context) error { return r.engine.Forget(ctx, id) }, false
+	case m.home != r.group:
+		copying := m.movingTo == r.group && m.have.Phase == queue.Copying && m.have.Number == m.number
+		if !copying && (m.exists || m.have.Phase == queue.OnHold || m.have.Phase == queue.Copying) {
+			return later(l.repair.leave)
+		}
+	case m.lacksCopy(), m.ahead():
+		return later(l.repair.resume)
+	case m.have.Number < m.decided(), m.have.Number == m.decided() && !m.have.Phase.Serves():
 		// The queue has moved here, or its move was canceled.
-		return func(ctx context.Context) error {
-			settings, defined := currentSettings(r.meta, id)
-			if !defined {
-				return nil
-			}
-			return r.engine.Relocate(ctx, queue.Relocate{Queue: id, Number: decided, Step: queue.Arrive}, settings)
-		}, false
-	case !home && have.Phase != queue.Gone && (recorded || exists):
-		// Another group has the queue. This one has the held source or a canceled copy. It can have a queue that it still serves only if
-		// a forced recovery has lost the hold, and that queue is older than the one that has moved.
-		return func(ctx context.Context) error {
-			return r.engine.Relocate(ctx, queue.Relocate{Queue: id, Number: decided, Step: queue.Leave}, queue.Revise{})
-		}, false
+		return func(ctx context.Context) error { return r.arrive(ctx, id, m.decided()) }, false
 	}
 	return nil, false
+}
+
+// arrive makes the group serve what it has of a queue.
+func (r *reconciler) arrive(ctx context.Context, id queue.ID, number uint64) error {
+	settings, defined := currentSettings(r.meta, id)
+	if !defined {
+		return nil
+	}
+	return r.engine.Relocate(ctx, queue.Relocate{Queue: id, Number: number, Step: queue.Arrive}, settings)
 }

@@ -51,6 +51,7 @@ const (
 	stepCountTrimmed
 	stepAddShared
 	stepHandover
+	stepProvenHandover
 )
 
 // maxMirroredNumber leaves room for the numbers that a copy assigns after a promotion.
@@ -62,6 +63,9 @@ func (mirror) command() {}
 func (c mirror) Level() uint64 { return stepLevel(c.step) }
 
 func stepLevel(step mirrorStep) uint64 {
+	if h, ok := step.(*handover); ok && h.holds != "" {
+		return level.Seventh
+	}
 	switch step.(type) {
 	case *countTrimmed, *addShared, *handover:
 		return level.Sixth
@@ -89,7 +93,9 @@ func (r *reader) mirrorStep() mirrorStep {
 	case stepAddShared:
 		return r.addShared()
 	case stepHandover:
-		return r.handover()
+		return r.handover(false)
+	case stepProvenHandover:
+		return r.handover(true)
 	case stepCovering:
 		return r.covering()
 	case stepKeepLive:
@@ -192,7 +198,7 @@ type MirrorBuilder struct {
 
 // Add checks an untrusted piece and copies it into the batch, which must not be full. After an error, the builder must not be used.
 func (b *MirrorBuilder) Add(to ID, piece []byte) error {
-	if len(piece) > 0 && piece[0] > level.Sixth {
+	if len(piece) > 0 && piece[0] > level.Seventh {
 		return fmt.Errorf("%w: a piece of level %d", ErrVersion, piece[0])
 	}
 	head := piece[:min(len(piece), maxStepBytes)]

@@ -39,7 +39,10 @@ func (p Phase) inTransit() bool { return p == OnHold || p == Copying }
 type Relocation struct {
 	Number uint64
 	Phase  Phase
+	// Partial is set while the copy lacks its last round. It is never set for a copy that was opened below level 7.
+	Partial bool
 
+	holds   holds  // from level 7
 	writer  uint64 // only pieces with this number can change the copy
 	changed uint64 // the entry that last changed the phase; not replicated, see recording.go
 }
@@ -57,8 +60,18 @@ const (
 	Arrive
 	// Serve ends the phase Arriving.
 	Serve
-	// Leave drops whatever the group has of the queue.
+	// Leave drops whatever the group has of the queue. From level 7, it is refused while the group serves any message of the queue.
 	Leave
+
+	// The remaining steps need level 7, and use Relocate.Proof.
+
+	// RestartCopy is like OpenCopy, but starts with an empty copy. Result.Status is Gap if the copy is ahead of the source.
+	RestartCopy
+	// Vouch changes nothing. It is Applied if the group has received everything that the proof describes. Result.Count is the group's own
+	// Proof.Hold.
+	Vouch
+	// Yield is like Leave, but ignores the number. It is refused if the group has anything that the proof does not cover.
+	Yield
 )
 
 // Relocate applies one step of a move. It is safe to repeat. Result.Status is Stale if the step is outdated or not possible now.
@@ -66,12 +79,18 @@ type Relocate struct {
 	Queue  ID
 	Number uint64
 	Step   RelocationStep
+	Proof  Proof // what the sender's group has
 }
 
 func (Relocate) command() {}
 
 // Level returns the lowest level that supports the command.
-func (Relocate) Level() uint64 { return level.Sixth }
+func (c Relocate) Level() uint64 {
+	if c.Step > Leave {
+		return level.Seventh
+	}
+	return level.Sixth
+}
 
 const copyBit = 1 << 63 // above the IDs of all queues
 
@@ -111,30 +130,43 @@ func (s *State) relocate(m moment, c Relocate) Result {
 	s.level = max(s.level, c.Level())
 	r, q := s.relocations[c.Queue], s.queues[c.Queue]
 	later, same := c.Number > r.Number, c.Number == r.Number
+	opens, proves := c.Step == OpenCopy || c.Step == RestartCopy, s.level >= level.Seventh
 	switch {
+	case c.Step == Vouch:
+		return s.vouch(c)
+	case c.Step == Yield && s.coveredBy(c.Queue, c.Proof):
+		s.dropRelocated(c.Queue)
+		r, c.Number = Relocation{Phase: Gone, writer: r.writer, changed: r.changed}, max(c.Number, r.Number)
 	case c.Step == Serve && r.Phase == Arriving: // whatever the number, which a canceled move may have raised since
 		r.Phase, c.Number = Present, r.Number
-	case !later && !same, s.freeze.Frozen && (c.Step == OpenCopy || c.Step == Hold):
+	case !later && !same, s.freeze.Frozen && (opens || c.Step == Hold):
 		return Result{Status: Stale}
-	case c.Step == OpenCopy && q == nil && (later || r.Phase == Copying):
-		if later {
+	case opens && later && proves && r.Phase.inTransit(): // the group must first get a proof for what an earlier move has left
+		return Result{Status: Stale}
+	case c.Step == RestartCopy && r.Phase == Copying && !s.coveredBy(c.Queue, c.Proof):
+		return Result{Status: Gap}
+	case opens && q == nil && (later || r.Phase == Copying):
+		if later || c.Step == RestartCopy {
 			s.dropRelocated(c.Queue)
 			s.addCopy(c.Queue)
+			r.Partial, r.holds = proves, ""
 		}
 		r.Phase, r.writer = Copying, r.writer+1
 	case c.Step == Hold && same && r.Phase == OnHold:
 	case c.Step == Hold && later && r.Phase == Present && s.mayHold(q):
 		s.touch(q)
 		s.rename(q, true)
-		r.Phase = OnHold
+		if r.Phase = OnHold; proves {
+			r.holds = r.holds.with(m.at)
+		}
 	case c.Step == Arrive && (later || r.Phase != Gone):
 		if !r.Phase.Serves() {
 			s.arrive(c.Queue)
-			r.Phase = Arriving
+			r.Phase, r.Partial = Arriving, false
 		}
-	case c.Step == Leave && (later || !r.Phase.Serves()):
+	case c.Step == Leave && (later || !r.Phase.Serves()) && (!proves || q == nil || q.drained()):
 		s.dropRelocated(c.Queue)
-		r.Phase = Gone
+		r = Relocation{Phase: Gone, writer: r.writer, changed: r.changed}
 	default:
 		return Result{Status: Stale}
 	}
@@ -268,23 +300,34 @@ func (s *State) checkRelocations(c Tx) TxRefusal {
 }
 
 func (c Relocate) append(dst []byte) []byte {
-	return append(binary.LittleEndian.AppendUint64(appendTag(dst, tagRelocate, c.Queue), c.Number), byte(c.Step))
+	le := binary.LittleEndian
+	dst = append(le.AppendUint64(appendTag(dst, tagRelocate, c.Queue), c.Number), byte(c.Step))
+	if c.Step > Leave {
+		dst = le.AppendUint64(le.AppendUint64(dst, c.Proof.Hold), c.Proof.Received)
+	}
+	return dst
 }
 
 func (r *reader) relocate(id ID) Relocate {
 	c := Relocate{Queue: id, Number: r.Uint64(), Step: RelocationStep(r.Byte())}
-	if id&copyBit != 0 || c.Number == 0 || c.Step < OpenCopy || c.Step > Leave {
+	if id&copyBit != 0 || c.Number == 0 || c.Step < OpenCopy || c.Step > Yield {
 		r.Fail()
+	}
+	if c.Step > Leave {
+		c.Proof = Proof{Hold: r.Uint64(), Received: r.Uint64()}
 	}
 	return c
 }
 
-// appendRelocations appends: queues uv, and by queue ID: ID uv, number uv, phase uv, writer uv.
+// appendRelocations appends: queues uv, and by queue ID: ID uv, number uv, phase uv, writer uv, and from level 7: partial u8, holds.
 func (s *State) appendRelocations(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(s.relocations)))
 	for _, id := range s.Relocated() {
 		r := s.relocations[id]
 		dst = varint.AppendUvarints(dst, uint64(id), r.Number, uint64(r.Phase), r.writer)
+		if s.level >= level.Seventh {
+			dst = r.holds.append(varint.AppendBool(dst, r.Partial))
+		}
 	}
 	return dst
 }
@@ -297,7 +340,11 @@ func (s *State) restoreRelocations(r *reader) {
 		if id&copyBit != 0 || phase > uint64(Gone) {
 			r.Fail()
 		}
-		s.setRelocation(id, Relocation{Number: number, Phase: Phase(phase), writer: r.Uvarint()})
+		record := Relocation{Number: number, Phase: Phase(phase), writer: r.Uvarint()}
+		if s.level >= level.Seventh {
+			record.Partial, record.holds = r.Bool(), r.holds()
+		}
+		s.setRelocation(id, record)
 	}
 }
 

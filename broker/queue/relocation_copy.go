@@ -55,7 +55,10 @@ func (s *State) CopyPosition(id ID) (Position, bool) {
 //
 //	three last numbers uv, mark uv, held messages uv, held bytes uv, bytes of dead letters uv, first job uv, counts as in a snapshot,
 //	excess: three uv, promoted u8, [three uv], for each list: lost ranges as in a snapshot, claims as in a snapshot
+//
+// From level 7 its kind is stepProvenHandover, and the queue's holds come first.
 type handover struct {
+	holds                                    holds
 	last                                     lastNumbers
 	mark, heldMessages, heldBytes, deadBytes uint64
 	firstJob                                 uint64 // see Queue.firstJob
@@ -69,7 +72,7 @@ type handover struct {
 func (s *State) handoverOf(id ID, q *Queue) *handover {
 	h := &handover{
 		last: q.lastNumbers(), mark: q.mark, heldMessages: q.heldMessages, heldBytes: q.heldBytes, deadBytes: q.deadBytes,
-		excess: s.excess[id], promoted: q.promoted, lost: s.losses[id].ranges, firstJob: q.firstJob(),
+		excess: s.excess[id], promoted: q.promoted, lost: s.losses[id].ranges, firstJob: q.firstJob(), holds: s.relocations[id].holds,
 	}
 	if q.counts != nil {
 		h.counts = new(*q.counts)
@@ -83,7 +86,12 @@ func (s *State) handoverOf(id ID, q *Queue) *handover {
 }
 
 func (h *handover) append(dst []byte) []byte {
-	dst = varint.AppendUvarints(append(dst, stepHandover), h.last[:]...)
+	if h.holds == "" {
+		dst = append(dst, stepHandover)
+	} else {
+		dst = h.holds.append(append(dst, stepProvenHandover))
+	}
+	dst = varint.AppendUvarints(dst, h.last[:]...)
 	dst = h.counts.append(varint.AppendUvarints(dst, h.mark, h.heldMessages, h.heldBytes, h.deadBytes, h.firstJob), 0)
 	dst = varint.AppendBool(varint.AppendUvarints(dst, h.excess.next, h.excess.messages, h.excess.bytes), h.promoted != nil)
 	if p := h.promoted; p != nil {
@@ -95,8 +103,14 @@ func (h *handover) append(dst []byte) []byte {
 	return append(dst, h.claims...)
 }
 
-func (r *reader) handover() *handover {
-	h := &handover{last: lastNumbers{r.Uvarint(), r.Uvarint(), r.Uvarint()}}
+func (r *reader) handover(proven bool) *handover {
+	h := new(handover)
+	if proven {
+		if h.holds = r.holds(); h.holds == "" {
+			r.Fail()
+		}
+	}
+	h.last = lastNumbers{r.Uvarint(), r.Uvarint(), r.Uvarint()}
 	h.mark, h.heldMessages, h.heldBytes, h.deadBytes = r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
 	h.firstJob = r.Uvarint()
 	h.counts = r.counts(r.Uvarint())
@@ -136,6 +150,9 @@ func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	q.jobs.Free(jobids.Queued, 0, max(h.firstJob, 1)-1)
 	s.promoted = s.promoted || h.promoted != nil
 	id := q.id &^ copyBit
+	record := s.relocations[id]
+	record.Partial, record.holds = false, h.holds
+	s.setRelocation(id, record)
 	s.forgetAttributes(id)
 	if h.excess.next > 0 {
 		put(&s.excess, id, h.excess)

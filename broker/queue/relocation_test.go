@@ -108,6 +108,9 @@ func TestAMovedQueueKeepsAllItsState(t *testing.T) {
 	source, other := twoGroups(t, mirroredQueues...)
 	home, w := source.groups[0], traffic{Rand: rng, site: source}
 	for number := uint64(1); number < 80; number += 2 {
+		if number > 40 { // the other group learns of the level from the copy
+			home.do(Level{Level: level.Seventh})
+		}
 		m := &testMove{from: home, to: other, id: ID(1 + rng.IntN(mirroredStream-1)), number: number}
 		m.open()
 		for range rng.IntN(6) {
@@ -162,19 +165,24 @@ func disturb(m *testMove, rng *rand.Rand) {
 	}
 }
 
-func newTestMove(t testing.TB) *testMove {
+func newTestMove(t testing.TB) *testMove { return newTestMoveAt(t, level.Sixth) }
+
+func newTestMoveAt(t testing.TB, at uint64) *testMove {
 	source, target := twoGroups(t, Settings{}, Settings{}, Settings{Stream: true})
 	m := &testMove{from: source.groups[0], to: target, id: 2, number: 1}
+	m.from.do(Level{Level: at})
+	m.to.do(Level{Level: at})
 	m.from.fill(2, 3, 10)
 	m.open()
 	return m
 }
 
-// heldState has a held queue and a session with voided batches.
+// heldState has a held queue, a partial copy and a session with voided batches.
 func heldState(t testing.TB) *State {
-	m := newTestMove(t)
+	m := newTestMoveAt(t, level.Seventh)
 	m.finish()
 	m.from, m.to, m.number = m.to, m.from, 2
+	m.from.do(Relocate{Queue: 1, Number: 1, Step: OpenCopy})
 	m.must(m.from, Hold)
 	m.from.publish(2, Message{TTL: NoTTL})
 	return m.from.state

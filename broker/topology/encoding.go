@@ -46,6 +46,7 @@ const (
 	kindReportMove
 	kindEndMove
 	kindUnpinQueues
+	kindBeginMoveWithFloor
 )
 
 // EncodeCommand encodes a command for the meta group's log: a version byte, the kind, and the fields in order. Argument
@@ -355,7 +356,8 @@ const (
 	flagSinceLevel3
 	flagSinceLevel4
 	flagAside
-	flagMove // a QueueMove follows the flags
+	flagMove    // a QueueMove follows the flags
+	flagArrival // its Arrival follows the QueueMove
 	flagsKnown
 )
 
@@ -380,20 +382,27 @@ func (w *writer) queueFlags(q *Queue) {
 		w.byte(flags)
 		return
 	}
+	if q.move.Arrival > 0 {
+		flags |= flagArrival
+	}
 	w.byte(flags | flagMove)
-	w.move(q.move)
+	if w.move(q.move); q.move.Arrival > 0 {
+		w.uint(q.move.Arrival)
+	}
 }
 
 func (r *reader) queueFlags(q *Queue) {
 	flags := r.byte()
-	if flags >= flagsKnown {
+	if flags >= flagsKnown || flags&(flagMove|flagArrival) == flagArrival {
 		r.fail("unknown flag of a queue")
 	}
 	q.AutoDelete, q.Paused = flags&flagAutoDelete != 0, flags&flagPaused != 0
 	q.sinceLevel3, q.sinceLevel4 = flags&flagSinceLevel3 != 0, flags&flagSinceLevel4 != 0
 	q.aside = flags&flagAside != 0
 	if flags&flagMove != 0 {
-		q.move = r.move()
+		if q.move = r.move(); flags&flagArrival != 0 {
+			q.move.Arrival = r.number()
+		}
 	}
 }
 

@@ -33,7 +33,9 @@ func rareDefinitions(t *testing.T) *Topology {
 		BeginMove{ID: 1, From: 1, To: 1, Pinned: true}, BeginMove{ID: 1, From: 1, To: 2, Pinned: true, Reason: "why"},
 		ReportMove{ID: 1, Number: 1, Copied: 1, Total: 2},
 		BeginMove{ID: 2, From: 1, To: 2},
-		EndMove{ID: 2, Number: 1, Group: 1},
+		EndMove{ID: 2, Number: 1, Group: 2},
+		BeginMove{ID: 2, From: 2, To: 1},
+		EndMove{ID: 2, Number: 2, Group: 2},
 		SetPausedParameter{Parameter{VHost: "/", Component: ShovelComponent, Name: "s", Value: "v"}},
 	} {
 		if _, err := top.Apply(c); err != nil {

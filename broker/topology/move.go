@@ -16,7 +16,8 @@ const maxMoveText = 512
 
 // QueueMove describes a queue's latest move between queue groups. It is zero if the queue has never been asked to move.
 type QueueMove struct {
-	Number   uint64 // counts the queue's moves, including those that have failed
+	Number   uint64 // increases with each move of the queue, including those that fail
+	Arrival  uint64 // the number of the move that brought the queue to its group; 0 if there was none since level 7
 	From, To uint64 // the groups
 	Active   bool   // the move has not ended, and the queue is still in From
 	Pinned   bool   // an operator has chosen the queue's group, so balancing leaves the queue there
@@ -43,6 +44,9 @@ type BeginMove struct {
 	From, To uint64
 	Pinned   bool
 	Reason   string
+	// Floor is the lowest number that the move may get, so that restored definitions do not repeat a number; see lineage.Floor. It must be 0
+	// below level 7.
+	Floor uint64
 }
 
 // ReportMove records the progress of an active move.
@@ -52,8 +56,8 @@ type ReportMove struct {
 }
 
 // EndMove decides a move. It switches the queue if Group is the move's target, and otherwise cancels the move. The first decision stands,
-// and Result.Queue shows it. A number that was never begun is accepted too: after a forced recovery has lost a switch, the group that has the
-// queue reports it in this way.
+// and Result.Queue shows it. A number that was never begun is accepted too: after a forced recovery or a restore, the group that has the
+// queue claims it in this way.
 type EndMove struct {
 	ID            queue.ID
 	Number, Group uint64
@@ -117,7 +121,8 @@ func (t *Topology) beginMove(c BeginMove) (Result, error) {
 		return Result{Queue: t.setMove(q, q.Group, m)}, nil
 	}
 	q = t.setMove(q, q.Group, QueueMove{
-		Number: m.Number + 1, From: c.From, To: c.To, Active: true, Pinned: c.Pinned, Reason: shortened(c.Reason), wasPinned: m.Pinned,
+		Number: max(m.Number+1, c.Floor), Arrival: m.Arrival, From: c.From, To: c.To, Active: true,
+		Pinned: c.Pinned, Reason: shortened(c.Reason), wasPinned: m.Pinned,
 	})
 	return Result{Queue: q, Changes: []Change{{Kind: QueueMoved, VHost: q.VHost, Queue: q}}}, nil
 }
@@ -142,6 +147,8 @@ func (t *Topology) endMove(c EndMove) (r Result, err error) {
 	}
 	m, group := q.Move(), q.Group
 	switch {
+	case c.Number > m.Number && t.level >= level.Seventh:
+		m, group = QueueMove{Number: c.Number, Arrival: m.Arrival, From: q.Group, To: c.Group, Reason: "a restore or a forced recovery had lost a move"}, c.Group
 	case c.Number > m.Number:
 		m, group = QueueMove{Number: c.Number, From: q.Group, To: c.Group, Reason: "a forced recovery had lost the queue's last move"}, c.Group
 	case c.Number < m.Number || !m.Active:
@@ -150,6 +157,9 @@ func (t *Topology) endMove(c EndMove) (r Result, err error) {
 		m.Active, m.Copied, group = false, m.Total, m.To
 	default:
 		m.Active, m.Pinned, m.Failure = false, m.wasPinned, cmp.Or(shortened(c.Failure), "the move was canceled")
+	}
+	if group != q.Group && t.level >= level.Seventh {
+		m.Arrival = m.Number
 	}
 	m.wasPinned = false
 	r.Queue = t.setMove(q, group, m)
@@ -193,7 +203,12 @@ func shortened(text string) string { return string([]rune(text[:min(len(text), m
 func (w *writer) moveCommand(c Command) {
 	switch c := c.(type) {
 	case BeginMove:
-		w.begin(kindBeginMove, c.Reason)
+		if c.Floor == 0 {
+			w.begin(kindBeginMove, c.Reason)
+		} else {
+			w.begin(kindBeginMoveWithFloor, c.Reason)
+			w.uint(c.Floor)
+		}
 		w.uints(uint64(c.ID), c.From, c.To)
 		w.bool(c.Pinned)
 	case ReportMove:
@@ -213,6 +228,12 @@ func (r *reader) moveCommand(kind byte) Command {
 	switch kind {
 	case kindBeginMove:
 		return BeginMove{Reason: r.string(), ID: r.id(), From: r.number(), To: r.number(), Pinned: r.bool()}
+	case kindBeginMoveWithFloor:
+		c := BeginMove{Reason: r.string(), Floor: r.number(), ID: r.id(), From: r.number(), To: r.number(), Pinned: r.bool()}
+		if c.Floor == 0 {
+			r.fail("floor of a move")
+		}
+		return c
 	case kindReportMove:
 		return ReportMove{ID: r.id(), Number: r.number(), Copied: r.number(), Total: r.number()}
 	case kindEndMove:

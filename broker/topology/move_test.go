@@ -80,6 +80,23 @@ func TestAGroupCanReportASwitchThatTheDefinitionsHaveLost(t *testing.T) {
 	}
 }
 
+func TestRestoredDefinitionsDoNotRepeatTheNumberOfAMove(t *testing.T) {
+	for _, at := range []uint64{level.Sixth, level.Seventh} {
+		top, apply := movable(t)
+		top.SetLevel(at)
+		for _, c := range []Command{
+			BeginMove{ID: 1, From: 1, To: 2, Floor: 900}, EndMove{ID: 1, Number: 900, Group: 2}, BeginMove{ID: 1, From: 2, To: 1, Floor: 5},
+		} {
+			if _, err := apply(c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if m := top.QueueByID(1).Move(); m.Number != 901 || m.Arrival != map[uint64]uint64{level.Seventh: 900}[at] {
+			t.Errorf("at level %d: %+v", at, m)
+		}
+	}
+}
+
 func TestAStandbyLearnsNothingOfAMoveInProgress(t *testing.T) {
 	top, apply := movable(t)
 	_, before, _ := top.PrepareExport()()

@@ -33,6 +33,7 @@ func (b *builder) assembleStandby() {
 		Meta: m, Groups: leaders, Engine: b.cluster.Engines.Engine, Replica: b.cluster.Host.Group, Memory: memory, Logger: b.cfg.Logger,
 	})
 	m.Watch(b.mover.Changed)
+	b.leading.Propose, b.leading.Reverts = leaders.Propose, b.cluster.Reverts
 	copies, parts := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory}), b.standbyParts(leaders)
 	rounds := source.New(source.Config{
 		Store: m.Pair(), Groups: leaders, Definitions: copies, Parts: parts, RecoveryEpochs: b.recoveryEpochs, Defined: b.isDefined,

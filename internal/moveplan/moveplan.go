@@ -36,7 +36,7 @@ const CanceledByOperator = "canceled by an operator"
 
 // Status describes a queue's latest move.
 type Status struct {
-	Number  uint64 `json:"number"` // counts the queue's moves
+	Number  uint64 `json:"number"` // increases with each move of the queue
 	State   string `json:"state"`
 	From    uint64 `json:"from_group"`
 	To      uint64 `json:"to_group"`

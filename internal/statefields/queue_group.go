@@ -15,7 +15,7 @@ var queueGroup = declarations{
 		local("trial"), // empty, except in the builds for upgrade tests
 	},
 	"queue.progress":        {stored("epoch seq refused voided")},
-	"queue.Relocation":      {stored("Number Phase writer"), local("changed")},
+	"queue.Relocation":      {stored("Number Phase Partial holds writer"), local("changed")},
 	"queue.refusal":         {stored("seq ordinals sealed")},
 	"queue.Totals":          {derived("Messages Bytes DeadLetters Unfinished Scheduled ScheduledBytes DeduplicationIDs")},
 	"queue.accounting":      {derived("enabled"), local("observer term settings removals")},

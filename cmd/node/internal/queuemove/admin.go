@@ -5,11 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/moveplan"
 )
 
@@ -67,8 +70,18 @@ func (a *Admin) Start(ctx context.Context, id queue.ID, to uint64, reason string
 	if err := a.checkGroups(ctx, p); err != nil {
 		return err
 	}
-	_, err = a.Meta.Apply(ctx, topology.BeginMove{ID: id, From: p.from.ID, To: to, Pinned: pinned, Reason: reason})
+	_, err = a.Meta.Apply(ctx, topology.BeginMove{ID: id, From: p.from.ID, To: to, Pinned: pinned, Reason: reason, Floor: a.floor()})
 	return err
+}
+
+// floor returns the value for topology.BeginMove.Floor.
+func (a *Admin) floor() (floor uint64) {
+	a.Meta.View(func(t *topology.Topology) {
+		if t.Level() >= level.Seventh {
+			floor = lineage.Floor(time.Now().UnixNano())
+		}
+	})
+	return floor
 }
 
 // Move implements moveplan.Operator.
@@ -218,7 +231,7 @@ func (a *Admin) begin(ctx context.Context, p *proposal) error {
 	if err := a.Meta.Lead(ctx, p.to.ID, p.node(p.to.Preferred).Name); err != nil {
 		return err
 	}
-	r, err := a.Meta.Apply(ctx, topology.BeginMove{ID: p.queue.ID, From: p.from.ID, To: p.to.ID, Pinned: true, Reason: operatorReason})
+	r, err := a.Meta.Apply(ctx, topology.BeginMove{ID: p.queue.ID, From: p.from.ID, To: p.to.ID, Pinned: true, Reason: operatorReason, Floor: a.floor()})
 	if err == nil {
 		p.queue = r.Queue
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/group"
@@ -35,6 +36,7 @@ const (
 
 var (
 	errOutdated  = errors.New("the target group has refused the copy; it may be frozen, or may still have the queue")
+	errCopyAhead = errors.New("the queue has gone back in time since the move began, as after a restored disk snapshot; try again")
 	errNoCatchUp = fmt.Errorf("the queue has grown faster than it could be copied for %v; slow its publishers or add consumers, and try again", patience)
 )
 
@@ -180,20 +182,28 @@ func (m *move) attempt(ctx context.Context) error {
 	}
 }
 
-// open makes this attempt the only writer of the copy.
+// open makes this attempt the only writer of the copy. A new leader starts the copy again, because the queue may have been restored since,
+// and would then have other messages under the copied numbers. A held queue has not changed since its copy was started.
 func (m *move) open(ctx context.Context) error {
-	settings := queue.Revise{Queue: m.queue.ID}
+	settings, restart := queue.Revise{Queue: m.queue.ID}, m.epoch == 0 && !m.isHeld()
 	m.cfg.Meta.View(func(t *topology.Topology) {
 		q := t.QueueByID(m.queue.ID)
 		if q == nil { // the move stops in a moment
 			q = m.queue
 		}
 		settings.Revision, settings.Settings = t.SettingsRevision(), t.Settings(q)
+		restart = restart && t.Level() >= level.Seventh
 	})
 	open := queue.Relocate{Queue: m.queue.ID, Number: m.plan.Number, Step: queue.OpenCopy}
+	if restart {
+		m.replica.Locked(func(s *queue.State) { open.Step, open.Proof = queue.RestartCopy, s.Proof(m.queue.ID) })
+	}
 	results, err := m.cfg.Groups.Propose(ctx, m.plan.To, queue.EncodeCommands(open))
 	if err != nil {
 		return err
+	}
+	if len(results) > 0 && results[0].Status == queue.Gap {
+		return permanent{errCopyAhead}
 	}
 	if len(results) == 0 || results[0].Status != queue.Applied {
 		return errOutdated

@@ -5,7 +5,7 @@
 //  2. It holds the queue, and sends the last round.
 //  3. It switches the queue with topology.EndMove. The leaders of both groups then follow that decision (cluster/relocation.go).
 //
-// The copy is the only progress, so a new leader continues where the last one has stopped. A move that makes no progress fails.
+// A new leader of the queue's group takes the move over. A move that makes no progress fails.
 package queuemove
 
 import (
