@@ -60,6 +60,20 @@ var lastingBugs = []knownBug{
 	}},
 }
 
+// revertBugs lost messages after disks had gone back in time.
+var revertBugs = []knownBug{
+	{"a reverted node confirms messages and discards them", "revert-one", `lost: revert1-`, []patch{
+		{"internal/lineage/floor.go", "case stored == 0:\n\t\treturn 1", "case true:\nreturn stored + 1"},
+	}},
+	{"a restored replica acknowledges entries that it does not store", "revert-all", `the replicas of group \d+ differ`, []patch{
+		{"cluster/peer/divergence.go", "if r == nil || t.divergence.verified.Load() == request.Term {", "if true {"},
+	}},
+}
+
+func TestRevertCampaignsCatchKnownBugs(t *testing.T) {
+	requireCaught(t, revertBugs, "-test.run=^TestRevertCampaigns$", "-revert-campaigns=1")
+}
+
 func TestSeamCampaignsCatchKnownBugs(t *testing.T) {
 	requireCaught(t, seamBugs, "-test.run=^TestSeamCampaigns$", "-seam-campaigns=1", "-tiering=false")
 }

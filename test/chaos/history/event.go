@@ -193,6 +193,8 @@ type Rules struct {
 	Burst     int `json:"burst,omitempty"`
 	// Capacity is the number of messages that a storage quota allows. The publisher may be blocked until the final drain.
 	Capacity int `json:"capacity,omitempty"`
+	// Moving marks a queue that moves between groups during a round of reverts.
+	Moving bool `json:"moving,omitempty"`
 	// Probe marks a queue whose publisher must get confirms while the cluster reports that it is healthy.
 	Probe bool `json:"probe,omitempty"`
 	// Measured marks a queue whose pauses in traffic are reported (see Gaps). Its clients connect to PublisherNode and ConsumerNode.

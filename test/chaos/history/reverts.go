@@ -17,6 +17,9 @@ const (
 	DisksReverted Type = "disks-reverted"
 )
 
+// Replicas is the number of replicas of a queue group.
+const Replicas = 3
+
 // disks tracks, for each node, the time up to which its disk and its copy are known to have everything.
 type disks struct {
 	current, copied map[int]time.Duration
@@ -48,8 +51,16 @@ func (d disks) apply(e Event) (erasedAfter time.Duration) {
 }
 
 // excuseReverted stops expecting the messages that a revert may have erased from a majority of disks. They may still arrive.
+//
+// With more nodes than replicas, a move takes a queue's older messages to other disks. A majority of those can lose them, while the source
+// stays at a moment after the move.
 func (l *Ledger) excuseReverted(e Event) {
-	if erasedAfter := l.disks.apply(e); e.Type == DisksReverted {
-		maps.DeleteFunc(l.owed, func(c copyID, _ bool) bool { return l.messages[c.messageID].confirmedAt >= erasedAfter })
+	erasedAfter := l.disks.apply(e)
+	if e.Type != DisksReverted {
+		return
 	}
+	erasesMoves := len(l.disks.current) > Replicas && len(e.Nodes) > 1
+	maps.DeleteFunc(l.owed, func(c copyID, _ bool) bool {
+		return l.messages[c.messageID].confirmedAt >= erasedAfter || (erasesMoves && l.rules[c.queue].Moving)
+	})
 }

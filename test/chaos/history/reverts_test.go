@@ -19,6 +19,8 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 		copies = append(copies, replicated(float64(10*node)), Event{At: at(float64(10*node) + 1), Type: DiskCopied, Node: node})
 	}
 	one, two, all := events{revert(50, 1)}, events{revert(50, 1, 2)}, events{revert(50, 1, 2, 3)}
+	moving := append(confirmed(5), declare("q", Rules{Moving: true}))
+	fiveNodes := Event{At: at(41), Since: at(41), Type: Replicated, Nodes: []int{4, 5}}
 
 	tests := []struct {
 		name             string
@@ -39,6 +41,10 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 		{"only the publish precedes the revert", all, events{publish(45, 1, "q"), confirm(51, 1)}, Lost},
 		{"a second revert erases the message", append(events{replicated(55), revert(60, 1, 2, 3)}, all...), confirmed(51), ""},
 		{"a second revert of one disk does not", append(events{replicated(55), revert(60, 1)}, all...), confirmed(51), Lost},
+		{"a queue moves among three nodes", all, moving, Lost},
+		{"a queue moves among five nodes", append(events{fiveNodes}, all...), moving, ""},
+		{"a queue moves, and one of five disks goes back", append(events{fiveNodes}, one...), moving, Lost},
+		{"a queue stays on three of five nodes", append(events{fiveNodes}, all...), confirmed(5), Lost},
 		{"an excused message arrives", all, append(confirmed(35), deliver(60, 1, 1)), ""},
 		{"an excused message arrives in another queue", all, events{publish(35, 1, "old"), confirm(35, 1), deliver(60, 1, 1)}, Unexpected},
 		{"an erased delivery is repeated", all, twice(25, 60), ""},

@@ -15,8 +15,6 @@ import (
 const (
 	// firstQueues is the number of queues that all copies have.
 	firstQueues = 6
-	// replicas is the number of replicas of a queue group.
-	replicas = 3
 	// downtime lets the clients record the last confirms and deliveries of a stopped node before its revert.
 	downtime   = time.Second
 	pollPeriod = 50 * time.Millisecond
@@ -192,7 +190,7 @@ func requireIndexes(all []history.Replica, wanted map[uint64]uint64) error {
 		}
 	}
 	for group, index := range wanted {
-		if reached[group] < replicas {
+		if reached[group] < history.Replicas {
 			return fmt.Errorf("only %d replicas of group %d have applied index %d", reached[group], group, index)
 		}
 	}

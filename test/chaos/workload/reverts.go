@@ -17,14 +17,18 @@ import (
 // revertPeriod is the pause between a confirm and the same publisher's next message.
 const revertPeriod = 20 * time.Millisecond
 
+// movingSuffix ends the names of the queues that a round moves.
+const movingSuffix = "-moving"
+
 // RevertRound is the workload for faults that revert a majority of disks. The other workloads cannot run then, because their checks assume
 // that no committed change is ever lost.
 //
 // Each node has one publisher, which sends to all queues in turn. Every third queue has a consumer, and the others keep their messages
 // until the audit. A revert may erase a declaration, so messages are mandatory, and a client declares a missing queue again.
 type RevertRound struct {
-	c      *Clients
-	prefix string
+	c          *Clients
+	prefix     string
+	moveQueues bool
 
 	running, loading sync.WaitGroup // the consumers; the publishers and the moves
 	stop, stopLoad   context.CancelFunc
@@ -44,7 +48,7 @@ type route struct {
 
 // StartRevertRound starts the clients of a round that has no queues yet. The caller must call Stop.
 func (c *Clients) StartRevertRound(ctx context.Context, number int, moveQueues bool) *RevertRound {
-	r := &RevertRound{c: c, prefix: fmt.Sprintf("revert%d-", number), confirmed: map[route]time.Duration{}}
+	r := &RevertRound{c: c, prefix: fmt.Sprintf("revert%d-", number), moveQueues: moveQueues, confirmed: map[route]time.Duration{}}
 	ctx, r.stop = context.WithCancel(ctx)
 	r.startConsumer = func(queue string, node int) { r.running.Go(func() { r.consume(ctx, queue, node) }) }
 	load, stopLoad := context.WithCancel(ctx)
@@ -53,7 +57,7 @@ func (c *Clients) StartRevertRound(ctx context.Context, number int, moveQueues b
 		r.loading.Go(func() { r.publish(load, node) })
 	}
 	if moveQueues {
-		operator := c.mover(func(queue string) bool { return !strings.HasPrefix(queue, r.prefix) })
+		operator := c.mover(func(queue string) bool { return !strings.HasSuffix(queue, movingSuffix) })
 		operator.Seed += uint64(number)
 		r.loading.Go(func() { operator.Run(load) })
 	}
@@ -64,10 +68,15 @@ func (c *Clients) StartRevertRound(ctx context.Context, number int, moveQueues b
 func (r *RevertRound) AddQueue(ctx context.Context, node int) error {
 	number := len(r.listQueues()) + 1
 	queue, consumed := fmt.Sprint(r.prefix, "q", number), number%3 == 0
+	// With more nodes than replicas, a revert excuses more in a queue that moves. Half of the queues therefore stay.
+	moving := r.moveQueues && (len(r.c.hosts) <= history.Replicas || number%2 == 1)
+	if moving {
+		queue += movingSuffix
+	}
 	if err := r.c.retry(ctx, func() error { return r.c.request(ctx, node, declaration(queue)) }); err != nil {
 		return fmt.Errorf("declare %s through n%d: %w", queue, node, err)
 	}
-	r.c.rec.Record(history.Event{Type: history.Declare, Queue: queue, Rules: &history.Rules{Deferred: !consumed, Ordered: !consumed}})
+	r.c.rec.Record(history.Event{Type: history.Declare, Queue: queue, Rules: &history.Rules{Deferred: !consumed, Ordered: !consumed, Moving: moving}})
 	if consumed {
 		r.startConsumer(queue, r.c.after(1, number/3))
 	} else {
