@@ -133,8 +133,7 @@ func TestABrowserIsNotAConsumer(t *testing.T) {
 
 func TestQueueBrowserWaitsForAllEdgesToReconnectAfterALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.publish("1", "2", "3")
+		r := delivering(t, queue.Settings{}, 2, "1", "2", "3")
 		r.changeLeader(resumes, "a", "b")
 		resumed := browser(9, "")
 		resumed.Start = fromSeq(2)

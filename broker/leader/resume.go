@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
@@ -31,6 +32,12 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	}
 	if r.Consumer.Browse {
 		at.resumeBrowser(q, r, old)
+		return
+	}
+	if old == nil && !q.dispatch.Traits().KeepsMessages && slices.ContainsFunc(r.Held, func(s Span) bool { return q.msgs.NeverDelivered(tracker.Span(s)) }) {
+		e.cfg.Logger.Warn("consumer canceled, because its queue has gone back to a time before its unacknowledged messages",
+			"queue", q.settings.Name, "node", at.edge.Node)
+		at.out.Send(Cancelled{Sub: r.Sub, Err: ErrNoQueue}) // its acknowledgements would settle other messages
 		return
 	}
 	var previous *dispatch.Consumer

@@ -86,6 +86,26 @@ func TestNewLeaderAcceptsAnAckEvenIfEarlierRequeuesAreMissingFromTheLog(t *testi
 	})
 }
 
+// The group's disks have gone back to before message 2, which a consumer on another node still holds.
+func TestAnAckFromAnAbandonedHistorySettlesNoNewMessage(t *testing.T) {
+	for _, publishedFirst := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := delivering(t, queue.Settings{}, 1, "1")
+			r.changeLeader(resumes, "a")
+			synctest.Wait()
+			if publishedFirst {
+				r.publish("new")
+			}
+			o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(5), Held: seqs(2, 2)}, settle(1, 1, leader.Ack, 2, 2))
+			want(t, "canceled", o.take(), "1:cancelled "+leader.ErrNoQueue.Error(), "settled 1")
+			if !publishedFirst {
+				r.publish("new")
+			}
+			r.wantMessages(2)
+		})
+	}
+}
+
 func TestDuplicateAckReducesTheQueueSizeOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

@@ -174,6 +174,7 @@ func TestUnusedQueueIsReportedAfterATakeover(t *testing.T) {
 		subtest(t, name, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
 			r.publish("1")
+			r.connect("a", leader.Get{Sub: 1, Queue: q1})
 			r.changeLeader(resumes, "a", "b")
 			end(r)
 			synctest.Wait()
@@ -195,6 +196,7 @@ func TestQueuesInUseAreNotReportedAsUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")
+		r.connect("a", leader.Get{Sub: 1, Queue: q1})
 		r.changeLeader(resumes, "a", "b")
 		at, _ := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Get: true, Held: seqs(1, 1)}, leader.Resumed{})
@@ -218,8 +220,7 @@ func TestQueuesInUseAreNotReportedAsUnused(t *testing.T) {
 // The number of consumers is unknown until all edges have resumed.
 func TestNewLeaderReportsQueueCountsOnlyAfterAllEdgesResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.publish("1", "2")
+		r := delivering(t, queue.Settings{}, 1, "1", "2")
 		r.changeLeader(resumes, "a")
 		got := make(chan leader.Counts, 1)
 		go func() { got <- r.counts() }()

@@ -396,7 +396,7 @@ func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	if s.target.Group == 0 || s.link != link || len(s.flights) == 0 || s.flights[0].seq != seq {
 		return
 	}
-	s.e.logger.Warn("queue group lost confirmed messages in a forced recovery; publishing continues", "group", s.target.Group, "first_unconfirmed_batch", seq)
+	s.e.logger.Warn("queue group lost confirmed messages in a forced recovery or on restored disks; publishing continues", "group", s.target.Group, "first_unconfirmed_batch", seq)
 	s.id.Incarnation += mix
 	s.seq, s.link = 0, nil // restart the numbering; clearing s.link makes handleResponse ignore responses with the old numbers
 	for _, list := range [][]*flight{s.flights, s.sealed} {

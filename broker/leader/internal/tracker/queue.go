@@ -83,6 +83,7 @@ type Queue struct {
 	id         queue.ID
 	settings   *queue.Settings
 	next       uint64 // the queue's next sequence number as of the last Sync
+	epochStart uint64 // the first sequence number of the recovery epoch
 
 	suspended  bool // a removal is due, but waits until the settings are verified
 	overflowed bool // one of those removals is due to a length limit
@@ -118,7 +119,7 @@ func (q *Queue) Observe(o Observer, outOfOrder bool) {
 
 // Sync catches up with the applied log entries.
 func (q *Queue) Sync(sq *queue.Queue) {
-	q.next = sq.NextSeq()
+	q.next, q.epochStart = sq.NextSeq(), sq.NextSeq()-sq.Published()
 	q.syncIndex(sq)
 	q.Mark.reserved = max(q.Mark.reserved, sq.Mark())
 	q.expiry.timed = sq.Timed()

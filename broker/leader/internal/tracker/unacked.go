@@ -73,6 +73,22 @@ func (q *Queue) Claim(by *Holder, span Span) {
 	}
 }
 
+// NeverDelivered reports whether an edge holds a delivery that this history of the queue has never made. The group's disks have then gone
+// back, and the number belongs to another message, or soon will. A forced recovery is different, because it skips the lost numbers.
+func (q *Queue) NeverDelivered(span Span) bool {
+	if span.Last >= q.next {
+		return true
+	}
+	if first := max(span.First, q.Mark.delivered+1, q.epochStart); first <= span.Last {
+		for it := range q.env.Store.Live(q.id, []queue.Range{{First: first, Last: span.Last}}) {
+			if it.Returned == 0 && !q.Taken(it.Seq) { // a lowered mark leaves out requeued and settled messages
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Transfer moves a message from one holder to another. It returns false if the source holder does not have the message.
 func (q *Queue) Transfer(from, to *Holder, seq uint64) bool {
 	h, ok := q.removeUnacked(from, seq)
