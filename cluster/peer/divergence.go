@@ -147,7 +147,7 @@ func (t *Transport) discardsCommitted(request *raft.AppendEntriesRequest) bool {
 	}
 	var first, last raft.Log
 	if t.entries.GetLog(replacing.Index, &first) != nil || t.entries.GetLog(end.index, &last) != nil || last.Term != end.term ||
-		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= lineage.TermFloor(last.AppendedAt.UnixNano()) {
+		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= termFloor(last.AppendedAt) {
 		return false
 	}
 	if first.Index < last.Index { // a crash often leaves one entry that was never committed

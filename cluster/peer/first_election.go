@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/warrenmq/warren/internal/lineage"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -31,6 +30,13 @@ var (
 	errAwaitsVoter = errors.New("waiting for a running voter to report its log")
 	errAbstains    = status.Error(codes.FailedPrecondition, "the node's disk is newer than those that its cluster has continued from; it lets the other voters elect a leader first")
 )
+
+// termFloor is lineage.Floor for the terms of one recovery epoch, which have only 32 bits. It counts half seconds since 1990. That lasts
+// until 2057, and is faster than a group holds elections. After that, it still leaves room for ordinary terms.
+func termFloor(at time.Time) uint64 {
+	ticks := at.Sub(time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)) / (time.Second / 2)
+	return uint64(min(max(ticks, 0), 1<<recoveryEpochShift-1<<26))
+}
 
 // firstElection holds a replica's state for the rules above.
 type firstElection struct {
@@ -98,7 +104,7 @@ func (t *Transport) requiredTerm(term uint64) uint64 {
 	if t.first.joined.Load() || term >= base+t.first.floor {
 		return 0
 	}
-	return base + max(t.first.floor, lineage.TermFloor(time.Now().UnixNano()))
+	return base + max(t.first.floor, termFloor(time.Now()))
 }
 
 // raiseTerm repeats this candidate's election in a term above the given one. Raft has no call for that, but it adopts the term of any vote

@@ -242,3 +242,13 @@ func TestANodeThatHasForgottenItsPreviousRunIsReported(t *testing.T) {
 		found.want(t, nil, "node_reverted")
 	})
 }
+
+func TestTheTermFloorStaysInItsRecoveryEpoch(t *testing.T) {
+	now := time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)
+	if a, b := termFloor(now), termFloor(now.Add(time.Second)); b != a+2 {
+		t.Errorf("the floor rose from %d to %d in a second, want by 2", a, b)
+	}
+	if early, late := termFloor(time.Time{}), termFloor(now.AddDate(500, 0, 0)); early != 0 || RecoveryEpochOf(late+1e6) != 0 {
+		t.Errorf("floors of wrong clocks = %d and %d, want 0 and one that leaves room for elections", early, late)
+	}
+}

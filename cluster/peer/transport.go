@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -56,7 +55,7 @@ func newTransport(all *Transports, group uint64) *Transport {
 		ctx:      ctx, cancel: cancel,
 		progress:  progress{peers: make(map[string]Progress)},
 		voteDelay: voteDelay{until: time.Now().Add(all.cfg.Lease)},
-		first:     firstElection{floor: lineage.TermFloor(time.Now().UnixNano())},
+		first:     firstElection{floor: termFloor(time.Now())},
 	}
 	t.first.joined.Store(all.cfg.Identity.Epoch <= 1) // the first process of a data directory
 	return t

@@ -19,6 +19,3 @@ func NextEpoch(stored uint64, at int64, random uint64) uint64 {
 	}
 	return stored + 1 + random%(1<<20)
 }
-
-// TermFloor is Floor for the Raft terms of one recovery epoch, which have 32 bits. It counts seconds, and always leaves room for elections.
-func TermFloor(at int64) uint64 { return min(Floor(at)/1e6, 1<<32-1<<26) }

@@ -21,12 +21,3 @@ func TestACopyOfADirectoryGetsANewEpoch(t *testing.T) {
 		}
 	}
 }
-
-func TestTheTermFloorStaysInItsRecoveryEpoch(t *testing.T) {
-	if got := TermFloor(90e9); got != 90 {
-		t.Errorf("TermFloor(90 s) = %d, want 90", got)
-	}
-	if got := TermFloor(1<<63 - 1); got+1e6 >= 1<<32 {
-		t.Errorf("TermFloor of the latest time = %d, which leaves no room for elections", got)
-	}
-}
