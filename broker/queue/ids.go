@@ -16,8 +16,8 @@ type Ref = ident.Ref
 // Range is an inclusive range of sequence numbers, from First to Last. It is empty if Last is less than First.
 type Range = ident.Range
 
-// Session identifies an edge node that publishes to a group. Incarnation identifies the node's data directory, and Epoch counts the node's
-// starts. For a given Incarnation, a higher Epoch supersedes all lower epochs.
+// Session identifies an edge node that publishes to a group. Incarnation identifies the node's data directory, and Epoch increases with each
+// start. For a given Incarnation, a higher Epoch supersedes all lower epochs.
 type Session struct{ Incarnation, Epoch uint64 }
 
 // SettleKind is the reason why a message is settled.

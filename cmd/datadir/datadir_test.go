@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestDataDirectoryWithoutIdentityFileIsRefused(t *testing.T) {
@@ -26,7 +28,29 @@ func TestNewDataDirectoryMayContainAnEmptyLogVolume(t *testing.T) {
 	}
 }
 
-func TestDataDirectoryKeepsItsIdentityAndIncrementsEpochOnEachStart(t *testing.T) {
+func TestAnOlderCopyOfADirectoryNeverRepeatsAnEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		start := func() uint64 {
+			time.Sleep(time.Second)
+			d, err := Open(dir, "n")
+			must(t, err)
+			must(t, d.Close())
+			return d.Epoch()
+		}
+		start()
+		copied, err := os.ReadFile(filepath.Join(dir, "node.json"))
+		must(t, err)
+		start()
+		abandoned := start()
+		must(t, os.WriteFile(filepath.Join(dir, "node.json"), copied, 0o600))
+		if got := start(); got <= abandoned {
+			t.Errorf("the copy has epoch %d, want more than %d", got, abandoned)
+		}
+	})
+}
+
+func TestDataDirectoryKeepsItsIdentityAndRaisesItsEpochOnEachStart(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	d, err := Open(dir, "n")
 	must(t, err)
@@ -41,7 +65,7 @@ func TestDataDirectoryKeepsItsIdentityAndIncrementsEpochOnEachStart(t *testing.T
 		t.Errorf("a second process: %v", err)
 	}
 	must(t, d.Close())
-	if d, err = Open(dir, "n"); err != nil || d.Epoch() != 2 || d.Incarnation() != incarnation {
+	if d, err = Open(dir, "n"); err != nil || d.Epoch() <= 1 || d.PreviousEpoch() != 1 || d.Incarnation() != incarnation {
 		t.Fatalf("again: %v", err)
 	}
 	must(t, d.Close())
