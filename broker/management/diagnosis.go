@@ -45,7 +45,7 @@ func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *n
 	f := &doctor.Facts{
 		Cluster: doctor.Cluster{Health: *cluster, TieredStreams: tieredStreams(s.defs, cluster, req.VHosts)},
 		Targets: s.targets.missing(s.defs, req.VHosts), VHosts: req.VHosts,
-		Queues:  s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
+		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
 		Holders: mergeHolders(r.facts), Declarers: s.census.declarers(ctx, s.defs, s.peers, req, len(cluster.Nodes)),
 	}
 	if req.Name == "" && req.Value == "" { // a narrower report would blame the few clients that it covers
@@ -56,6 +56,7 @@ func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *n
 			f.Cluster.Unchecked = append(f.Cluster.Unchecked, n.Name)
 		}
 	}
+	f.Cluster.WaitingQueues = waitingQueues(s.defs, cluster, req.VHosts)
 	for _, q := range sum.Leaderless {
 		f.Cluster.LeaderlessQueues = append(f.Cluster.LeaderlessQueues, q.Name)
 	}

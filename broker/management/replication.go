@@ -119,7 +119,8 @@ type Follower struct {
 type GroupPlan struct {
 	ID        uint64
 	Replicas  []string // names of nodes
-	Replaced  []string // names in Replicas whose server is permanently gone, even if a new node now uses the same name
+	Replaced  []string // names in Replicas whose server is gone, even if a new node now uses the same name
+	Awaited   []string // names in Replaced whose server is still a member, so that its data directory can return
 	Target    []string // names of the nodes that should have replicas
 	Size      int      // desired number of replicas
 	MinSize   int      // Size without the replicas that an operator has added
@@ -295,7 +296,7 @@ func groupOf(plan GroupPlan, views []LocalView) (groupJSON, health.GroupFacts) {
 		if i := slices.Index(replaced, node); i >= 0 { // this replica is gone, even if a new node has taken over the name
 			replaced = slices.Delete(replaced, i, i+1)
 			g.Replicas = append(g.Replicas, groupReplicaJSON{Node: node, Voter: true})
-			facts.Replicas = append(facts.Replicas, health.ReplicaFacts{Node: node, Voter: true, Replaced: true})
+			facts.Replicas = append(facts.Replicas, health.ReplicaFacts{Node: node, Voter: true, Replaced: true, Awaited: slices.Contains(plan.Awaited, node)})
 			continue
 		}
 		m, alive := members[node]

@@ -110,7 +110,7 @@ func (r *throttledLog) refused(why *refusal) {
 	key := fmt.Sprint(why.reason, " ", why.node.ID)
 	details := []any{"node", why.node.ID, "address", why.node.GossipAddr}
 	if why.reason == otherCluster { // peers that run an earlier release send no claim
-		details = append(details, "advice", "if a node has lost its disk and does not rejoin, start it with --seeds on an empty data directory")
+		details = append(details, "advice", "if a node has lost its disk and does not rejoin, move its data directory aside, which may hold messages, and start it with --seeds")
 	}
 	r.warn(key, why.Error(), details...)
 }

@@ -24,7 +24,7 @@
 //     refuse their changes (closed.go), and MirrorStore copies definitions and users between the two clusters.
 //   - Nodes: bootstrapper (finding or forming a cluster), membership (joining and voting), and nodeRemover (maintenance and removal).
 //   - Queue groups: groupAdmin (requested changes), placer (automatic placement), and groupRecovery (forced recovery).
-//   - The leader's periodic work: housekeeper.
+//   - The leader's periodic work: housekeeper. It also decides when a replaced server is forgotten (replacement.go).
 //
 // # Entries
 //

@@ -167,7 +167,9 @@ func TestForgottenNodeCannotComeBack(t *testing.T) {
 		c.awaitPlacement(t, 16, "a", "b", "c")
 		nodes[3].start()
 		nodes[3].endsForgotten(t)
-		nodes[3].stop()
+		if err := nodes[3].stop(); errors.Is(err, ErrReplaced) {
+			t.Errorf("a node that an operator has removed would rejoin by itself: %v", err)
+		}
 		if why := placementProblem(nodes[0].running(), 16, "a", "b", "c"); why != "" {
 			t.Error(why)
 		}

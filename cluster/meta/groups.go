@@ -37,10 +37,10 @@ func (p *placer) groups(ctx context.Context, v view) error {
 	}
 	if v.replacing() {
 		// A node has rejoined with an empty disk and a new ServerID, but some groups still list its old ServerID. Leave those groups
-		// unchanged until the old ID is forgotten, so that the new ID can take over as their preferred leader. Also skip balancing, which
-		// would fill the empty node with other groups' replicas instead of the ones that it lost.
+		// unchanged if the old ID is about to be forgotten, so that the new ID can take over as their preferred leader. Also skip balancing,
+		// which would fill the empty node with other groups' replicas, although its own data directory may return.
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
-			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
+			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) && !v.alive[id] && v.awaited[id] == nil })
 		})
 		return p.targets(ctx, v, nodes)
 	}
@@ -321,6 +321,10 @@ func (p *placer) target(v view, g GroupInfo, nodes []placement.Node) []string {
 	for _, id := range g.Target {
 		switch {
 		case !slices.ContainsFunc(v.nodes, func(n Node) bool { return n.ID == id }):
+		case v.awaited[id] != nil: // only the groups that cannot do without a replaced server keep it
+			if !v.hasMajority(g) || slices.Contains(v.awaited[id], g.ID) {
+				kept = append(kept, id)
+			}
 		// A new replica can be a voter before g.Replicas lists it. Let it arrive first, or the node could exit while it is still a voter.
 		case v.node(id).Retiring && (slices.Contains(g.Replicas, id) || !v.alive[id] || v.stuck[g.ID]):
 			retiring = append(retiring, id)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -49,6 +48,7 @@ type leaderState struct {
 	since   time.Time
 	dead    deadSince // includes the nodes that run but are unreachable
 	stopped deadSince
+	kept    map[string]bool // the servers for which a warning says that they cannot be forgotten
 
 	placer         *placer
 	census         census
@@ -76,7 +76,8 @@ func (h *housekeeper) lead(ctx context.Context, r *raft.Raft) {
 				continue
 			}
 			h.log.Info("this node is now the meta group leader", "term", term)
-			t = &leaderState{housekeeper: h, raft: r, term: term, since: time.Now(), dead: make(deadSince), stopped: make(deadSince)}
+			t = &leaderState{housekeeper: h, raft: r, term: term, since: time.Now(), dead: make(deadSince), stopped: make(deadSince),
+				kept: make(map[string]bool)}
 			t.placer = &placer{cfg: h.cfg, log: h.log, proposer: h.proposer, since: t.since, dead: t.dead,
 				underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress)}
 		}
@@ -134,15 +135,18 @@ type view struct {
 	frozen    bool // see pair.State.Frozen
 	groups    []GroupInfo
 	queues    map[uint64]int // number of queues in each group
+	retained  uint64         // the group that stores the retained MQTT messages
 	sizes     map[uint64]int // replica count requested by policy, for each group
 	census    census
 	alive     map[string]bool
-	stuck     map[uint64]bool   // groups whose move has made no progress for a long time
-	ended     map[string]uint64 // epoch of each node's latest process known to have exited
+	stuck     map[uint64]bool     // groups whose move has made no progress for a long time
+	ended     map[string]uint64   // epoch of each node's latest process known to have exited
+	awaited   map[string][]uint64 // the groups that wait for each replaced server; set by leaderState.forget
 }
 
 func (t *leaderState) inspect(ctx context.Context) view {
-	v := view{queues: make(map[uint64]int), alive: map[string]bool{t.cfg.Self.ID: true}, ended: make(map[string]uint64)}
+	v := view{queues: make(map[uint64]int), alive: map[string]bool{t.cfg.Self.ID: true}, ended: make(map[string]uint64),
+		awaited: make(map[string][]uint64)}
 	for _, mem := range t.cfg.Members() {
 		if mem.Ended {
 			v.ended[mem.ID] = max(v.ended[mem.ID], mem.Epoch)
@@ -152,7 +156,7 @@ func (t *leaderState) inspect(ctx context.Context) view {
 	t.fsm.view(func(s *state) {
 		v.clusterID, v.expect, v.nodes, v.groups = s.clusterID, s.expect, s.sortedNodes(), s.sortedGroups()
 		v.forgotten, v.level, v.sizes = s.forgotten, s.level, s.topology.GroupSizes()
-		v.closed, v.frozen = s.pair.Closed, s.pair.Frozen
+		v.closed, v.frozen, v.retained = s.pair.Closed, s.pair.Frozen, s.mqtt.RetainedGroup()
 		if time.Since(t.census.taken) >= censusInterval {
 			t.census = takeCensus(s.topology)
 		}
@@ -186,24 +190,6 @@ func (s deadSince) atLeast(id string, d time.Duration) bool {
 	return dead && time.Since(since) >= d
 }
 
-// forget removes a server if a new server has taken its name, or if it has been dead for longer than ForgetAfter.
-func (t *leaderState) forget(ctx context.Context, v view) error {
-	var errs error
-	for _, n := range v.nodes {
-		after, lost := t.cfg.ForgetAfter, superseded(v.nodes, n.ID)
-		late := after > 0 && t.stopped.atLeast(n.ID, after) && len(needed(v.groups, n.ID, v.alive)) == 0
-		if !t.stopped.atLeast(n.ID, 0) || (!lost && !late) {
-			continue
-		}
-		if !lost && len(t.recovery.neededForSegments(ctx, v.groups, n.ID, v.alive)) > 0 {
-			continue
-		}
-		t.log.Warn("removing a node that was replaced or has been down for too long", "node", n.ID, "replaced", lost)
-		errs = errors.Join(errs, t.remover.forget(ctx, n.ID))
-	}
-	return errs
-}
-
 func (t *leaderState) form(ctx context.Context) error {
 	f := &pb.MetaForm{ClusterId: t.bootstrap.clusterID(), Expect: uint32(t.cfg.Expect)}
 	users, permissions := t.cfg.Users, t.cfg.Permissions
@@ -231,8 +217,3 @@ func (t *leaderState) form(ctx context.Context) error {
 
 // WakeHousekeeping starts a round of housekeeping now. Call it when the membership has changed.
 func (h *housekeeper) WakeHousekeeping() { wait.Signal(h.housekeeping) }
-
-// replacing reports whether any node has rejoined with a new ServerID while its old ServerID is still registered.
-func (v *view) replacing() bool {
-	return slices.ContainsFunc(v.nodes, func(n Node) bool { return superseded(v.nodes, n.ID) })
-}

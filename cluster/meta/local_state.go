@@ -67,7 +67,7 @@ func (ls *localState) Forgotten() (ids []string) {
 	return ids
 }
 
-// Replaced reports whether a server can never come back, because it was removed or its node has rejoined with a new ServerID. A group still
+// Replaced reports whether a server was removed, or its node has since joined with another ServerID. A group still
 // lists such a server until the group's leader removes it.
 func (ls *localState) Replaced(id string) bool {
 	return slices.Contains(ls.Forgotten(), id) || superseded(ls.Nodes(), id)
@@ -94,7 +94,7 @@ type Node struct {
 	AMQPAddr string
 	Version  string
 	Epoch    uint64 // epoch of the most recently registered process
-	Joined   uint64 // log index of the first registration
+	Joined   uint64 // log index of the registration with which the server took its name
 	Since    uint64 // the process keeps alive the non-durable exchanges with a higher serial number than this (lifetime.go)
 	Ended    bool   // whether the process has been unreachable for a long time
 	Drained  bool   // whether the node is in maintenance mode, where it leads no group and accepts no clients
@@ -119,8 +119,8 @@ func nodeFromProto(p *pb.MetaNode) Node {
 		Retiring: p.GetRetiring(), DeleteNonDurable: p.GetDeleteNonDurable()}
 }
 
-// superseded reports whether a newer server has joined with the same node name as the given server. If so, the old server has lost its disk
-// and will not come back.
+// superseded reports whether another server has taken the given server's node name. If so, the given server's data directory is lost or
+// not mounted (replacement.go).
 func superseded(nodes []Node, id string) bool {
 	i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == id })
 	return i >= 0 && slices.ContainsFunc(nodes, func(n Node) bool {

@@ -68,14 +68,15 @@ func (m *membership) watchRemoval(ctx context.Context) error {
 			continue
 		}
 		if err := m.joinOnce(ctx); errors.Is(err, ErrForgotten) {
-			return m.errSelfForgotten()
+			return m.errSelfForgotten(ErrForgotten) // a node that has served clients does not rejoin by itself
 		}
 	}
 	return nil
 }
 
-func (m *membership) errSelfForgotten() error {
-	return fmt.Errorf("cannot rejoin as %s: %w; empty the data directory to join as a new node", m.cfg.Self.ID, ErrForgotten)
+func (m *membership) errSelfForgotten(cause error) error {
+	return fmt.Errorf("cannot rejoin as %s: %w. Its data directory holds the messages that it had until then, and the only copy of any that "+
+		"an operator gave up by force. To join as a new node, move the directory's contents aside and start the node", m.cfg.Self.ID, cause)
 }
 
 // retryJoin sends join requests until done reports true or the node is permanently refused.
@@ -92,7 +93,7 @@ func (m *membership) retryJoin(ctx context.Context, done func() bool) error {
 			continue
 		}
 		if errors.Is(err, ErrForgotten) {
-			return m.errSelfForgotten()
+			return m.errSelfForgotten(err)
 		}
 		if errors.Is(err, level.ErrUnknown) {
 			return fmt.Errorf("this node cannot join the cluster: %w", err)
@@ -128,6 +129,9 @@ func (m *membership) joinOnce(ctx context.Context) error {
 	resp, err := m.join(ctx, req)
 	if err != nil {
 		return err
+	}
+	if resp.GetForgotten() && resp.GetIndex() > 0 {
+		return fmt.Errorf("%w, and %w", ErrForgotten, ErrReplaced)
 	}
 	if resp.GetForgotten() {
 		return ErrForgotten
@@ -193,7 +197,9 @@ func (m *membership) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.Me
 		Register: &pb.MetaRegister{Node: req.GetNode(), Alive: m.cfg.alive()}}})
 	if errors.Is(out.err, ErrForgotten) {
 		m.log.Warn("refused a join request from a node that was removed from the cluster", "node", req.GetNode().GetId())
-		return &pb.MetaJoinResponse{Forgotten: true}, nil
+		// Index is that of the registration of the server that has the name now, or 0 if the node is no longer a member.
+		successor, _ := newest(m.local.Nodes(), req.GetNode().GetName())
+		return &pb.MetaJoinResponse{Forgotten: true, Index: successor.Joined}, nil
 	}
 	if errors.Is(out.err, level.ErrUnknown) {
 		m.log.Warn("refused a join request from a node whose version is too old; upgrade that node",

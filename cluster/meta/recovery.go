@@ -22,8 +22,8 @@ import (
 )
 
 // Only a leader can change a queue group's replicas, so a group cannot repair itself after permanently losing its majority. An operator can
-// force recovery from the surviving replicas (ForceRecovery). Recovery is automatic only when there is nothing left to lose: all replicas
-// were on removed nodes, and no other node has any of the group's data.
+// force recovery from the surviving replicas (ForceRecovery). Recovery is automatic only when there is nothing left to lose: the group has no
+// queues, or an operator has removed all nodes that had its data.
 
 // ErrNotLost means that a group does not need a forced recovery.
 var ErrNotLost = errors.New("the queue group still has a majority of its replicas")
@@ -227,31 +227,47 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 	return nil
 }
 
-// recoverLostGroups re-creates a group as empty if all its replicas were on removed nodes and none of its data survives.
+// recoverLostGroups recovers the groups that have lost their majority to removed nodes, if that cannot lose anything more.
 func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
-	if slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] }) {
-		return nil // a node is down and may hold a replica unknown to the meta group
-	}
+	// A node that is down may hold a replica unknown to the meta group.
+	down := slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] })
 	var errs error
 	for _, g := range v.groups {
-		if slices.ContainsFunc(g.Replicas, func(id string) bool { return !slices.Contains(v.forgotten, id) }) {
+		left := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return slices.Contains(v.forgotten, id) })
+		if len(left) > len(g.Replicas)/2 || (v.stores(g) && (down || len(left) > 0)) {
 			continue
 		}
 		r, err := t.recovery.planRecovery(ctx, g)
-		if errors.Is(err, ErrNotLost) || r.Heir != "" { // if data survives, such as on a non-voter, leave the recovery to an operator
+		if errors.Is(err, ErrNotLost) || (r.Heir != "" && v.stores(g)) { // if data survives, such as on a non-voter, leave the recovery to an operator
 			continue
 		}
 		if err == nil {
 			err = t.recovery.forceRecovery(ctx, r)
 		}
-		if err == nil {
+		switch {
+		case err != nil:
+			errs = errors.Join(errs, err)
+			continue
+		case v.stores(g):
 			t.log.Error("queue group re-created empty and its messages are lost: every node that had a replica was removed from the cluster",
 				"queue_group", g.ID, "lost_replicas", g.Replicas)
-			t.log.Info("audit", "who", "cluster", "what", "group.renewed", "id", g.ID, "lost", g.Replicas)
+		default:
+			t.log.Warn("queue group without queues recovered, because most nodes that had a replica were removed from the cluster",
+				"queue_group", g.ID, "lost_replicas", r.Missing)
 		}
-		errs = errors.Join(errs, err)
+		t.log.Info("audit", "who", "cluster", "what", "group.renewed", "id", g.ID, "lost", r.Missing)
 	}
 	return errs
+}
+
+// hasLeader reports whether a running node says that it leads the group.
+func (gr *groupRecovery) hasLeader(ctx context.Context, g GroupInfo) bool {
+	for _, e := range gr.replicaStatuses(ctx, g) {
+		if e.err == nil && e.State == "leader" {
+			return true
+		}
+	}
+	return false
 }
 
 // segmentGapsTimeout limits a query for a replica's missing segment files. The queried node may have to ask all other nodes.

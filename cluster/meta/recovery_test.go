@@ -15,7 +15,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A group is recovered automatically when all its servers are forgotten and no other node has its data. If a server may
+// A group is recovered automatically when an operator has removed all its servers and no other node has its data. If a server may
 // return or some data remains, an operator must decide.
 func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
@@ -31,12 +31,11 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 		}
 		c.addAll(ask, "a", "b", "c")
 		c.awaitPlacement(t, 12, "a", "b", "c")
-		must(t, c.named("c").running().EnsureGroup(t.Context(), 1))
+		c.named("c").groupOfSize(t, 1, "q")
 		single := func() GroupInfo {
 			groups := c.named("a").running().Groups()
 			return groups[slices.IndexFunc(groups, func(g GroupInfo) bool { return g.Size == 1 })]
 		}
-		eventually(t, time.Minute, "the group has a leader", func() bool { return single().Term > 0 })
 		old := c.named("c")
 		old.stop()
 		time.Sleep(time.Minute)
@@ -49,6 +48,8 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 			t.Errorf("lost are %+v, %v", lost, err)
 		}
 		c.addAll(ask, "c")
+		time.Sleep(time.Minute)
+		must(t, c.named("a").running().Forget(t.Context(), "c", true))
 		eventually(t, time.Minute, "it begins again", func() bool {
 			g := single()
 			return g.Life == 1 && g.Empty && g.settled()
@@ -61,6 +62,8 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 			if n.id() == source {
 				n.stop()
 				c.addAll(ask, n.cfg.Self.Name)
+				time.Sleep(time.Minute)
+				must(t, c.leader().running().Forget(t.Context(), n.cfg.Self.Name, true))
 			}
 		}
 		time.Sleep(2 * time.Minute)

@@ -92,15 +92,17 @@ func (s *state) maintain(c *pb.MetaMaintain) error {
 // Forget permanently removes a node from the meta group and from all queue groups. The queue groups then replace the node's replicas.
 //
 // Unless force is set, Forget returns ErrAlive if the node is running, and ErrNeeded if messages could be lost. It returns ErrNotFound if
-// the name is unknown.
+// the name is unknown. If the node runs, but is also registered with earlier data directories, Forget removes only those.
 func (nr *nodeRemover) Forget(ctx context.Context, name string, force bool) error {
 	alive := nr.cfg.living()
-	found := false
-	for _, n := range nr.local.Nodes() {
-		if n.Name != name {
-			continue
-		}
-		found = true
+	named := slices.DeleteFunc(nr.local.Nodes(), func(n Node) bool { return n.Name != name })
+	if len(named) == 0 {
+		return fmt.Errorf("node %s: %w", name, ErrNotFound)
+	}
+	if stopped := slices.DeleteFunc(slices.Clone(named), func(n Node) bool { return alive[n.ID] }); len(stopped) > 0 {
+		named = stopped
+	}
+	for _, n := range named {
 		if n.ID == nr.cfg.Self.ID || (alive[n.ID] && !force) {
 			return fmt.Errorf("%s: %w", name, ErrAlive)
 		}
@@ -115,9 +117,6 @@ func (nr *nodeRemover) Forget(ctx context.Context, name string, force bool) erro
 		if err := nr.forget(ctx, n.ID); err != nil {
 			return fmt.Errorf("remove node %s: %w", name, err)
 		}
-	}
-	if !found {
-		return fmt.Errorf("node %s: %w", name, ErrNotFound)
 	}
 	return nil
 }

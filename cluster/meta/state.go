@@ -277,7 +277,7 @@ func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topolog
 		return topology.Result{}, fmt.Errorf("the request is from an earlier run (process epoch %d) of node %s, which has since restarted", n.Epoch, n.ID)
 	}
 	n.Joined, n.Retiring, n.DeleteNonDurable = old.Joined, old.Retiring, old.DeleteNonDurable
-	if !known {
+	if s.takesName(n) {
 		n.Joined = index
 		for _, id := range slices.Sorted(maps.Keys(s.groups)) {
 			g := s.groups[id]

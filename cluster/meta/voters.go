@@ -16,7 +16,7 @@ import (
 // members makes at most one membership change per call, because Raft allows only one change at a time. The goal is to make every node a
 // member, with up to MaxVoters live voters in as many zones as possible.
 //
-// Forgotten nodes are removed first. A retiring voter is demoted after its replacement, if there is one, has been promoted.
+// Forgotten nodes are removed first, and replaced ones are demoted. A retiring voter is demoted after its replacement, if there is one, has been promoted.
 // A dead voter is demoted when another node can replace it. Zones are rebalanced only while all voters
 // are alive, by first promoting a new voter and then demoting an old voter.
 func (t *leaderState) members(ctx context.Context, v view) error {
@@ -60,6 +60,11 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 	for _, id := range slices.Concat(others, voters) {
 		if slices.Contains(v.forgotten, id) && id != t.cfg.Self.ID {
 			return t.remove(id), nil
+		}
+	}
+	for _, id := range voters {
+		if v.awaited[id] != nil {
+			return t.demote(id, "demote to non-voter (node runs on another data directory)"), nil
 		}
 	}
 	staying := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return v.node(id).Retiring })

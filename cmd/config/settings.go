@@ -260,7 +260,7 @@ func (s *Settings) cluster() []Setting {
 		{Flag: "rebuild-after", Default: "10m", Value: orNever(&c.RebuildAfter, time.Second),
 			Meaning: "How long a node can be down before its replicas are re-created on other nodes. 0 means never."},
 		{Flag: "forget-after", Default: "0", Value: duration(&c.ForgetAfter, time.Second),
-			Meaning: "How long a node can be down before it is removed from the cluster, as with forget_cluster_node. 0 means never."},
+			Meaning: "How long a node can be down before it is removed from the cluster, as with forget_cluster_node. A node that a queue needs is kept. 0 means never."},
 		{Keys: "cluster_partition_handling", Flag: partitionHandling, Default: "ignore", Value: partitionMode(&c.PauseMinority),
 			Meaning: "With pause_minority, a node that has been cut off from the majority or had a stalled disk for 15 s closes its clients, " +
 				"and refuses new ones until it recovers. With ignore, clients stay connected and wait. The other values act as ignore, with a warning."},

@@ -72,7 +72,7 @@ func forgetNode(c *call, name string, force bool) error {
 	}
 	err := c.node.Delete(c.ctx, path, "")
 	if err == nil && !c.dryRun {
-		return c.succeeded(awaitRebuild(c, name))
+		return c.succeeded(awaitRebuild(c, name, force))
 	}
 	if r, ok := errors.AsType[*control.Refusal](err); ok && !hasCode(err, errcode.UnknownRoute) {
 		switch r.Code {

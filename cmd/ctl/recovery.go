@@ -96,7 +96,7 @@ func recoveryCommands() []*command {
 			"Run this command on the surviving node with the most recent data, and on no other node. The node exits. When you start it again, " +
 			"it forms a single-node cluster with the definitions and messages that it has. " +
 			"Data stored only on other nodes is lost.\n\n" + standaloneRetainedWarning +
-			"\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
+			"\n\nThe new cluster rejects the other nodes until you move their data directories aside, which may hold the only copy of messages. " +
 			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
 		run: func(c *call, _ []string) error {
 			name, err := c.announce("Converting node %s to a single-node cluster ...")

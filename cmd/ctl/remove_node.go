@@ -125,18 +125,23 @@ func cancelRemoval(c *call, name string) error {
 	err := c.node.Delete(c.ctx, removalPath(name), "") // also for a member, because the report may predate a removal that has just started
 	if isMissing(err) {
 		return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s has already been removed.", r.Node),
-			remedy: "to add it again, start it with an empty data directory."}
+			remedy: "to add it again, move its data directory aside, which holds its old messages, and start it."}
 	}
 	return c.succeeded(err)
 }
 
 // awaitRebuild waits until the replicas of a forgotten node have been rebuilt.
-func awaitRebuild(c *call, name string) error {
+func awaitRebuild(c *call, name string, forced bool) error {
 	r := nodeRemoval{Node: name}
 	err := r.await(c)
 	if isMissing(err) {
 		c.out.warn("this node runs an older version that cannot report when the replicas are rebuilt; " +
 			"wait until cluster_status shows no missing replicas before you stop another node")
+		return nil
+	}
+	if forced && r.State == "member" {
+		c.out.warn("node " + r.Node + " stays a member, because it has joined with another data directory; " +
+			"wait until doctor finds no problem before you stop another node")
 		return nil
 	}
 	if err == nil {

@@ -27,7 +27,7 @@ import (
 //	lock        locked by the running process; contains the process ID
 //	meta/       the meta group: raft.db, snapshots, the cluster ID
 //	            (if meta/ is corrupt, meta.renewed/ is used instead until a later start)
-//	log/        the shared log of all queue groups; may be the mount point of a separate disk
+//	log/        the shared log of all queue groups; may be the mount point of a separate disk (log_stamp.go)
 //	groups/     the queue groups' votes, terms and snapshots
 //	transient/  spilled messages of transient queues; emptied at every start
 //	last.seeds  the other nodes' last known addresses, if no seeds are configured (seeds.go)
@@ -37,6 +37,7 @@ import (
 //	objects.json
 //	            the proof that this directory, and not a copy, owns the objects of tiered streams
 //	reset.json  marker: a reset has not finished emptying the directory (reset.go)
+//	replaced-*/ the data of an identity that the cluster had replaced (aside.go)
 const format = 1
 
 // identity is the content of node.json.
@@ -45,6 +46,8 @@ type identity struct {
 	Name        string `json:"name"`
 	Incarnation string `json:"incarnation"` // 16 hex digits; changes whenever the directory is emptied
 	Epoch       uint64 `json:"epoch"`       // raised at every start
+
+	LogEpoch uint64 `json:"log_epoch,omitempty"` // the epoch with which the log was last stamped
 
 	Bootstrap Plan `json:"begins,omitzero"` // how to find a cluster after a reset; cleared once the node belongs to one
 }
@@ -62,6 +65,7 @@ type Dir struct {
 	id   identity
 
 	previous uint64 // the epoch that the directory had before Open
+	aside    string // see SetAside
 }
 
 // Open creates the data directory if needed, locks it, completes a pending reset, and raises the epoch.
@@ -83,6 +87,9 @@ func Open(path, name string) (*Dir, error) {
 	}
 	if err = d.makeRoom(); err == nil {
 		err = d.start(name)
+	}
+	if err == nil {
+		err = d.stampLog()
 	}
 	if err == nil {
 		err = d.writeOwner()
@@ -131,7 +138,8 @@ func (d *Dir) start(name string) error {
 	case errors.Is(err, os.ErrNotExist):
 		for _, data := range []string{"log", "meta", "groups.db"} {
 			if hasData(filepath.Join(d.path, data)) {
-				return fmt.Errorf("data directory %s contains data but no node.json, which identifies the node; restore node.json or empty the directory", d.path)
+				return fmt.Errorf("data directory %s has data in %s but no node.json, which identifies the node. "+
+					"Mount or restore the rest of the directory. If it is lost, %s", d.path, data, moveAside)
 			}
 		}
 		d.id = newIdentity(name)
@@ -160,7 +168,7 @@ func (d *Dir) start(name string) error {
 	if err := d.finishReset(); err != nil {
 		return fmt.Errorf("data directory %s cannot be emptied to complete the reset: %w", d.path, err)
 	}
-	if err := errors.Join(checkFenced(d.path), d.checkClaimed()); err != nil {
+	if err := errors.Join(checkFenced(d.path), d.checkClaimed(), d.checkLog()); err != nil {
 		return err
 	}
 	d.previous, d.id.Epoch = d.id.Epoch, lineage.NextEpoch(d.id.Epoch, time.Now().UnixNano(), mathrand.Uint64())
@@ -181,7 +189,7 @@ func hasData(part string) bool {
 	if errors.Is(err, os.ErrNotExist) {
 		return false
 	}
-	return err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
+	return err != nil || slices.ContainsFunc(entries, isData)
 }
 
 // Close releases the lock.

@@ -33,6 +33,6 @@ func checkFenced(dir string) error {
 // FencedError tells the operator why the data directory of a fenced process cannot be used, and what to do.
 func FencedError(dir string, cause error) error {
 	return fmt.Errorf("data directory %s and a copy of it were used by two processes, but only one copy may be used (%w). "+
-		"Keep the other process, or stop it and start this node with an empty data directory so that it resynchronizes. "+
-		"To use this directory anyway, stop the other process and delete %s", dir, cause, filepath.Join(dir, fencedFile))
+		"Keep the other process. To use this directory instead, stop the other process and delete %s. "+
+		"To use neither, stop the other process, %s", dir, cause, filepath.Join(dir, fencedFile), moveAside)
 }

@@ -22,9 +22,17 @@ type Plan struct {
 	Through Seed   `json:"through,omitzero"`  // a member of the cluster to join
 }
 
+// pendingReset is the content of resetFile.
+type pendingReset struct {
+	Plan
+	Aside string `json:"aside,omitempty"` // the subdirectory that gets the data; "" to delete the data
+}
+
 // MarkForReset makes the next start empty the data directory.
-func (d *Dir) MarkForReset(then Plan) error {
-	b, err := json.Marshal(then)
+func (d *Dir) MarkForReset(then Plan) error { return d.markForReset(pendingReset{Plan: then}) }
+
+func (d *Dir) markForReset(r pendingReset) error {
+	b, err := json.Marshal(r)
 	if err == nil {
 		err = replaceFile(filepath.Join(d.path, resetFile), append(b, '\n'))
 	}
@@ -40,10 +48,17 @@ func (d *Dir) finishReset() error {
 	} else if err != nil {
 		return err
 	}
-	d.id = newIdentity(d.id.Name)
-	if err := json.Unmarshal(b, &d.id.Bootstrap); err != nil {
+	var r pendingReset
+	if err := json.Unmarshal(b, &r); err != nil {
 		return fmt.Errorf("%s: %w", resetFile, err)
 	}
+	if r.Aside != "" {
+		if err := d.setAside(r.Aside); err != nil {
+			return err
+		}
+	}
+	d.id = newIdentity(d.id.Name)
+	d.id.Bootstrap = r.Plan
 	if err := errors.Join(d.removeData(), d.removeClaimFiles()); err != nil {
 		return err
 	}
@@ -78,14 +93,14 @@ func (d *Dir) removeData() error {
 	return nil
 }
 
-// clearDir durably removes a directory's contents, except lost+found.
+// clearDir durably removes a directory's contents, except lost+found and data that was set aside.
 func clearDir(path string) error {
 	entries, err := os.ReadDir(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
-		if e.Name() != "lost+found" {
+		if isData(e) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(path, e.Name())))
 		}
 	}

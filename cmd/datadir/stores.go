@@ -87,7 +87,7 @@ func (s *Stores) checkComplete() error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("data directory %s is incomplete: %s is missing or empty; restore or mount it, or empty the whole data directory", s.Path, s.path(missing))
+	return incompleteError(s.Path, missing)
 }
 
 // openMeta opens this node's meta group store. If the store is corrupt, openMeta creates an empty store next to it. The other nodes then
@@ -111,7 +111,7 @@ func (s *Stores) openMeta() error {
 		return err
 	default:
 		s.Logger.Error("meta group data (the cluster's definitions) is corrupt on this node; resynchronizing from the other nodes. "+
-			"A single-node cluster cannot resynchronize: restore its data directory from a backup", "directory", path, "error", err)
+			"A single-node cluster cannot resynchronize: keep a copy of its data directory, which holds the messages, and restore a backup", "directory", path, "error", err)
 	}
 	if err := s.openStores(renewed); err != nil {
 		return err

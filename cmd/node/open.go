@@ -156,8 +156,9 @@ func (n *Node) withRecoveryAdvice(err error) error {
 		return err
 	}
 	return fmt.Errorf("data directory %s is corrupt. Restart the node to resynchronize it from the other nodes. "+
-		"If this error repeats, empty the directory and restart. "+
-		"For a single-node cluster, restore the directory from a backup instead. Cause: %w", n.cfg.DataDir, err)
+		"If this error repeats, move the directory's contents elsewhere and restart. Keep them until warrenctl doctor finds no problem, "+
+		"because they may hold the only copy of confirmed messages. "+
+		"A single node has no other copy: keep the contents, and restore a backup. Cause: %w", n.cfg.DataDir, err)
 }
 
 func (n *Node) close() error {

@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/rejoin"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // assembleRejoin creates the component that returns this node to its cluster after the loss of its disk.
@@ -14,6 +16,12 @@ func (b *builder) assembleRejoin() error {
 	b.rejoiner = rejoin.New(rejoin.Config{
 		Dir: b.dir, ClusterID: b.view.ClusterID, Nodes: b.registered, Data: b.resetter, Halt: b.halt, Logger: b.cfg.Logger,
 	}, b.cluster.Members.Claims())
+	if b.dir != nil && b.dir.SetAside() != "" {
+		b.cluster.Reverts.Note(revert.Event{
+			Cause: "replaced_directory", What: "the node started on a data directory that the cluster had replaced, and moved its data to " + b.dir.SetAside(),
+			Loss: "only the messages that an operator has given up by force, which remain in that subdirectory until you delete it",
+		})
+	}
 	if !b.startsEmpty() {
 		return nil
 	}
@@ -48,7 +56,18 @@ func (b *builder) runMeta(ctx context.Context) error {
 			return nil
 		}
 	}
-	return b.cluster.Meta.Run(ctx)
+	err := b.cluster.Meta.Run(ctx)
+	if !errors.Is(err, meta.ErrReplaced) || b.dir == nil {
+		return err
+	}
+	for _, m := range b.view.Members() {
+		if m.Alive && m.ID != b.cluster.Self.Node {
+			b.rejoiner.Replaced(datadir.Seed{Address: m.GossipAddr, Node: m.Name})
+			<-ctx.Done()
+			return nil
+		}
+	}
+	return err
 }
 
 // servePeers runs the cluster listener. A node that waits for a claim answers only once it has formed its cluster, so that it cannot

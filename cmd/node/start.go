@@ -62,7 +62,7 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	}
 	b.waitsFor("the cluster time")
 	p.start("cluster time", func(ctx context.Context) error {
-		return b.clock.Run(ctx, func() int { return len(b.cluster.Meta.Nodes()) }, b.log)
+		return b.clock.Run(ctx, func() int { return len(b.view.Names()) }, b.log)
 	})
 	if err := p.waitFor(ctx, b.clock.Ready()); err != nil || ctx.Err() != nil {
 		return err

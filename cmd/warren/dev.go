@@ -202,7 +202,7 @@ func (d *dev) follow(ctx context.Context) error {
 func (d *dev) noteRemoval(n *devNode) bool {
 	n.removed = n.output.retired || (strings.HasPrefix(n.output.last, "warren: ") && strings.Contains(n.output.last, meta.ErrForgotten.Error()))
 	if n.removed {
-		fmt.Fprintf(d.out, "%s was removed from the cluster and stays down; to add it again, delete %s and restart warren dev\n", n.name, n.dir)
+		fmt.Fprintf(d.out, "%s was removed from the cluster and stays down; to add it again, move %s aside, which holds its old messages, and restart warren dev\n", n.name, n.dir)
 	}
 	return n.removed
 }

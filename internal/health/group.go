@@ -24,7 +24,8 @@ type GroupFacts struct {
 // ReplicaFacts holds the facts about one member of a Raft group.
 type ReplicaFacts struct {
 	Node     string
-	Replaced bool // the member's server is gone for good, even if a new node has its name
+	Replaced bool // the member's server is gone, even if a new node has its name
+	Awaited  bool // the replaced server is still a member, so its data directory can return
 	Reported bool // the node listed the replica in its response
 	Voter    bool
 	Corrupt  bool
@@ -254,6 +255,17 @@ func (g *Group) Voting() (n int) {
 		}
 	}
 	return n
+}
+
+// NeedsDirectory reports whether the group waits for the earlier data directory of a node that runs on another one now. Only an operator
+// can end that wait, so it must not keep nodes from becoming ready for the other groups.
+func (g *Group) NeedsDirectory() bool {
+	return slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Awaited }) && (g.lostMajority() || len(g.Unavailable) > 0)
+}
+
+// lostMajority reports whether the group has no leader, and cannot elect one without its replaced members.
+func (g *Group) lostMajority() bool {
+	return g.leaderless() && len(slices.DeleteFunc(slices.Clone(g.Replicas), func(r Replica) bool { return r.Replaced })) < g.quorum()
 }
 
 // Awaits reports whether the group keeps a node from having caught up after its start: the group has no leader, or the node's replica is

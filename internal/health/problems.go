@@ -22,6 +22,7 @@ const (
 	NoFailureTolerance = "no_failure_tolerance"
 	ClockSkew          = "clock_skew"
 	SecondCluster      = "second_cluster"
+	DirectoryMissing   = "data_directory_missing"
 
 	NodeUnreachable = "node_unreachable"
 	BrokenLink      = "broken_link"
@@ -70,6 +71,7 @@ func (c *Cluster) problems() (found []Problem) {
 	if c.Meta.Majority == NoMajority {
 		found = append(found, Problem{Kind: NoMetadataMajority, Summary: noMajority, Meta: true})
 	}
+	found = append(found, c.missingDirectories()...)
 	if ids := c.groupsWhere(func(g *Group) bool { return g.Status == GroupNoLeader }); len(ids) > 0 {
 		found = append(found, Problem{Kind: NoLeader, Summary: noLeader + queueGroups(len(ids)), Groups: ids})
 	}
@@ -157,12 +159,33 @@ func (c *Cluster) setupProblems(n *Node) (found []Problem) {
 	return found
 }
 
+// missingDirectories returns one problem for each node whose earlier data directory some groups need.
+func (c *Cluster) missingDirectories() (found []Problem) {
+	for _, n := range c.Nodes {
+		p := Problem{Kind: DirectoryMissing, Cause: MessagesUnavailable, Node: n.Name}
+		for i := range c.Groups {
+			g := &c.Groups[i]
+			if !g.NeedsDirectory() || !slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Awaited && r.Node == n.Name }) {
+				continue
+			}
+			if p.Groups = append(p.Groups, g.ID); g.lostMajority() {
+				p.Cause = NoLeader
+			}
+		}
+		if len(p.Groups) > 0 {
+			p.Summary = "Node " + n.Name + " has started on another data directory, but its previous one is needed by " + queueGroups(len(p.Groups))
+			found = append(found, p)
+		}
+	}
+	return found
+}
+
 // replicaProblems returns one problem per node and cause. It leaves out the causes that a problem of the node already states.
 func (c *Cluster) replicaProblems() (found []Problem) {
 	stated := []Cause{NodeIsDown, Stopping, DiskAlarm, DiskFull, DiskStalled}
 	add := func(g *Group) {
 		for _, r := range g.Replicas {
-			if r.State != Degraded || slices.Contains(stated, r.Reason.Cause) {
+			if r.State != Degraded || slices.Contains(stated, r.Reason.Cause) || (r.Awaited && g.NeedsDirectory()) {
 				continue
 			}
 			i := slices.IndexFunc(found, func(p Problem) bool { return p.Node == r.Node && p.Cause == string(r.Reason.Cause) })

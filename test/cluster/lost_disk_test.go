@@ -4,11 +4,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 )
 
 // growFromOne starts n1 without seeds, and joins the other nodes to it.
@@ -47,6 +50,41 @@ func replaceLostDisk(t *testing.T) (longestWait time.Duration) {
 		}
 	}
 	return longestWait
+}
+
+// n3 starts twice without its volume. The first time, the volume has the only copy of a queue. The second time, an operator gives that copy up.
+func TestOnlyAnOperatorGivesUpTheOnlyCopy(t *testing.T) {
+	t.Parallel()
+	const messages = 5
+	ctx := guarded(t)
+	w := growFromOne(ctx, t)
+	n1, n3 := w.Nodes[0], w.Nodes[2]
+	ch := openChannel(t, n3)
+	must(t, ch.Confirm(false))
+	_, err := ch.QueueDeclare("solo", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
+	must(t, err)
+	publish(ctx, t, ch, "solo", messages)
+	unmount := func() error { return os.Rename(n3.Dir, n3.Dir+".volume") }
+	mount := func() error { return errors.Join(os.RemoveAll(n3.Dir), os.Rename(n3.Dir+".volume", n3.Dir)) }
+	restart := func(change func() error) {
+		must(t, n3.Stop(ctx))
+		must(t, change())
+		must(t, n3.Start())
+		w.insist(ctx, t, n3, "", "check_ready")
+	}
+	restart(unmount)
+	restart(mount)
+	must(t, w.AwaitSettled(ctx))
+	take(ctx, t, openChannel(t, n1), "solo", messages)
+
+	restart(unmount)
+	w.followRunbook(ctx, t, n1, runbookCommands(t, "lost-disk.md", "TestOnlyAnOperatorGivesUpTheOnlyCopy"))
+	must(t, w.AwaitSettled(ctx))
+	restart(mount)
+	must(t, w.AwaitSettled(ctx))
+	if kept, err := filepath.Glob(filepath.Join(n3.Dir, "replaced-*", "log", "*.seg")); err != nil || len(kept) == 0 {
+		t.Errorf("the replaced directory's log was not kept: %v", err)
+	}
 }
 
 // n1 loses its disk while its peers are down, and accepts messages. The peers then restart, with seeds that do not name n1.

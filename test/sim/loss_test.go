@@ -26,7 +26,7 @@ func groupOf(m *Machine, queue string) (found control.Group) {
 	return found
 }
 
-// A disk loss destroys a queue's only replica. When the node returns, the queue is empty. Both new and existing clients can use it.
+// A disk loss destroys a queue's only replica. When an operator gives it up, the queue is empty. Both new and existing clients can use it.
 func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		s := c.Connect("setup", c.Machines[2])
@@ -43,6 +43,10 @@ func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		c.Machines[2].Wipe()
 		c.Machines[2].Start()
+		awaitReadiness(t, c.Machines[2])
+		if answer := c.Machines[0].request(http.MethodPost, fmt.Sprint("/api/warren/recovery/", groupOf(c.Machines[0], "single").ID), ""); answer.Code != http.StatusOK {
+			t.Fatalf("the forced recovery: %d %s", answer.Code, answer.Body)
+		}
 		p.AwaitConfirms(2 * time.Minute)
 		p.PublishTo("single", numbers(11, 15)...)
 		p.AwaitConfirms(5 * time.Second)
@@ -57,6 +61,58 @@ func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 		if got := other.Deliveries(6, 10*time.Second); got != "10* 11* 12* 13 14 15" {
 			t.Errorf("the next consumer has %q", got)
 		}
+	})
+}
+
+// Two of five nodes start on empty disks in turn, and then get their own disks back.
+func TestQueuesWaitForDisksThatWereNotMounted(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		c.Spare().Start()
+		c.Spare().Start()
+		if !c.awaitConverged() {
+			return
+		}
+		queues := []string{"one", "two"}
+		for i, q := range queues {
+			p := c.Publisher(q, c.Machines[2])
+			p.Must(&wire.QueueDeclare{Queue: q, Durable: true, Arguments: wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(i + 1)}})
+			p.PublishTo(q, numbers(1, 9)...)
+			p.AwaitConfirms(5 * time.Second)
+			p.Abort()
+		}
+		own := make(map[*Machine]*disk)
+		for _, replica := range groupOf(c.Machines[0], "two").Replicas {
+			for _, m := range c.all() {
+				if strings.HasPrefix(replica, m.Name+"@") {
+					m.Stop()
+					own[m] = m.disk
+					m.Wipe()
+					m.Start()
+					awaitReadiness(t, m)
+				}
+			}
+		}
+		time.Sleep(10 * time.Second)
+		report := c.Machines[0].request(http.MethodGet, "/api/warren/stuck", "").Body.String()
+		for _, want := range []string{"data_directory_missing", "'one' in vhost", "'two' in vhost", "mount the volume", "recover_queues --force"} {
+			if !strings.Contains(report, want) {
+				t.Errorf("the doctor's report lacks %q: %s", want, report)
+			}
+		}
+		for m, disk := range own {
+			m.Stop()
+			m.disk = disk
+			m.Start()
+			awaitReadiness(t, m)
+		}
+		for _, q := range queues {
+			k := c.Connect("k "+q, c.Machines[0])
+			k.Must(&wire.BasicConsume{Queue: q, ConsumerTag: "c"})
+			if got, want := strings.ReplaceAll(k.Deliveries(9, 10*time.Second), "*", ""), strings.Join(numbers(1, 9), " "); got != want {
+				t.Errorf("queue %s has %s\nwant %s", q, got, want)
+			}
+		}
+		c.Await(time.Minute, "the interim servers are forgotten", func() bool { return len(c.Machines[0].Node().Status().Nodes) == 5 })
 	})
 }
 

@@ -13,7 +13,8 @@ type Cluster struct {
 	LeaderlessQueues []string // the queues of groups without a leader, as far as the user may see them
 	Unchecked        []string // the nodes that did not report on their queues and clients
 
-	TieredStreams map[uint64]string // by group, a stream that needs the object store, if the user may see one
+	TieredStreams map[uint64]string   // by group, a stream that needs the object store, if the user may see one
+	WaitingQueues map[string][]string // by node, the queues that wait for its data directory, as far as the user may see them
 }
 
 func (c *Cluster) findings() (found []Finding) {
@@ -99,6 +100,8 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		if len(c.LeaderlessQueues) > 0 {
 			f.Evidence = append(f.Evidence, "Their queues include "+list(c.LeaderlessQueues)+".")
 		}
+	case health.DirectoryMissing:
+		c.explainMissingDirectory(f, p)
 	case health.ReplicasDegraded:
 		f.Evidence, f.Remedy = affected(p, "This affects the meta group.", "This affects these queue groups: %s."), remedies[health.Cause(p.Cause)]
 	case health.UnderReplicated:
@@ -128,6 +131,19 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		set(Warning, "Offsets from the cluster time: "+list(c.clockOffsets())+".",
 			"Fix the time synchronization (NTP) on "+p.Node+", which has the largest offset.")
 	}
+}
+
+func (c *Cluster) explainMissingDirectory(f *Finding, p *health.Problem) {
+	f.Severity, f.Evidence = Critical, []string{"That directory may hold the only copy of messages in these queue groups: " + list(p.Groups) + "."}
+	if queues := c.WaitingQueues[p.Node]; len(queues) > 0 {
+		f.Evidence = append(f.Evidence, "Their queues include "+list(queues)+".")
+	}
+	giveUp := "warrenctl recover_queues --force"
+	if p.Cause == health.MessagesUnavailable {
+		giveUp = "warrenctl forget_cluster_node --force " + p.Node
+	}
+	f.Remedy = "Stop " + p.Node + ", mount the volume with that directory, and start the node. " +
+		"If the directory is lost, give up the messages that only it has with " + giveUp + "."
 }
 
 func (c *Cluster) explainNotServing(f *Finding, p *health.Problem) {

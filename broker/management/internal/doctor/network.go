@@ -23,7 +23,7 @@ var pathRemedies = map[linkfault.Cause]string{
 	linkfault.OtherNode:   "The node's address has changed. Correct its --advertise setting or its DNS record.",
 	linkfault.NoAddress:   "Check that --seeds names the nodes' current addresses, and that the gossip port is open for TCP and UDP.",
 	linkfault.Credentials: secretRemedy + " With cluster_cert, check that the certificates are valid and that all nodes trust their CA.",
-	linkfault.Rejected:    "Correct what the refusal names. A removed node can rejoin only with an empty data directory.",
+	linkfault.Rejected:    "Correct what the refusal names. To add a removed node again, move its data directory aside, which holds its old messages.",
 	linkfault.OpenFiles:   openFilesRemedy,
 	linkfault.LargePackets: "Lower the MTU of the nodes' interfaces to the size that the path carries, or let ICMP \"fragmentation needed\" through. " +
 		"Find that size with ping -M do -s SIZE.",
@@ -106,7 +106,7 @@ func (c *Cluster) explainDown(f *Finding, p *health.Problem) {
 	switch last := health.Cause(p.Cause); {
 	case last == health.DiskFailed || last == health.DiskStalled:
 		f.Remedy = "Repair the disk, or mount it writable again, and then start the node. Its log and the kernel's log have the error. " +
-			"To replace the disk, start the node on an empty data directory."
+			"To replace the disk, start the node on a new one. Keep the old disk until doctor finds no problem, because it may hold the only copy of messages."
 		return
 	case c.has(health.SecretMismatch) || c.has(health.AddressGone) || fault == linkfault.OpenFiles:
 		f.Remedy = "The node may be running. Resolve the other findings first."

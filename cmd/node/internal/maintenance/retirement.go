@@ -64,7 +64,8 @@ func (r *Retirement) Run(ctx context.Context) error {
 			cfg.Logger.Warn("cannot continue the removal of this node; will retry", "error", err)
 		}
 		if removed {
-			cfg.Logger.Warn("this node was removed from the cluster and is stopping; to use it again, empty its data directory")
+			cfg.Logger.Warn("this node was removed from the cluster and is stopping; its replicas have moved to other nodes, " +
+				"so to use it again, empty its data directory")
 			r.halt()
 			<-ctx.Done()
 			return nil

@@ -84,6 +84,9 @@ func (n Nodes) Groups() (list []management.GroupPlan) {
 			plan.Replicas = append(plan.Replicas, security.NodeName(id))
 			if n.Meta.Replaced(id) {
 				plan.Replaced = append(plan.Replaced, security.NodeName(id))
+				if _, registered := n.Meta.Node(id); registered {
+					plan.Awaited = append(plan.Awaited, security.NodeName(id))
+				}
 			}
 		}
 		for _, id := range g.Target {

@@ -2,6 +2,7 @@
 //
 // Without seeds, such a node looks like a new single-node cluster, and only its former peers know better. Members lists the members that
 // they are missing, and gossip sends a claim to a node that has the name of one (membership.Claim). Rejoiner responds to a claim.
+// It also returns a node that has got its data directory back after the cluster has replaced that directory.
 //
 // # Locks
 //
@@ -52,6 +53,7 @@ type Rejoiner struct {
 	claims   <-chan membership.Claim
 	accepted atomic.Pointer[acceptedClaim]
 	declined atomic.Pointer[declinedClaim] // the most recent one
+	replaced atomic.Pointer[datadir.Seed]  // see Replaced
 	reported time.Time                     // when a claim without effect was last logged
 }
 
@@ -140,7 +142,8 @@ func (r *Rejoiner) decline(claim membership.Claim, reason string) {
 	}
 	r.reported = time.Now()
 	r.cfg.Logger.Warn("another cluster is missing a member with this node's name, but this node stays in its own cluster. "+
-		"To rejoin, start this node on an empty data directory. Otherwise, remove its name from the other cluster",
+		"To rejoin, stop this node, move its data directory aside, which holds its own cluster's messages, and start it on its original or a new one. "+
+		"Otherwise, remove its name from the other cluster",
 		"cluster", claim.ClusterID, "peer", claim.From, "address", claim.Addr, "reason", reason)
 }
 
@@ -163,9 +166,19 @@ func (r *Rejoiner) Recovered() {
 	}
 }
 
-// Finish completes an accepted claim, and reports whether the node must restart. If the node has data, it returns an error with
+// Replaced stops a node whose data directory the cluster has replaced. The node then sets its data aside, and joins through the given member.
+func (r *Rejoiner) Replaced(through datadir.Seed) {
+	r.cfg.Logger.Warn("the cluster has replaced this node's data directory; restarting to set its data aside and rejoin", "peer", through.Node)
+	r.replaced.Store(&through)
+	r.cfg.Halt()
+}
+
+// Finish completes Replaced or an accepted claim, and reports whether the node must restart. If the node has data, it returns an error with
 // instructions. Call it after the node has stopped and before the data directory is unlocked.
 func (r *Rejoiner) Finish() (restart bool, err error) {
+	if through := r.replaced.Load(); through != nil {
+		return true, r.cfg.Dir.MarkReplaced(datadir.Plan{Through: *through})
+	}
 	claim := r.accepted.Load()
 	switch {
 	case claim == nil:

@@ -103,7 +103,7 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them", "reason", err)
 		} else if errors.Is(err, meta.ErrLeaveUnconfirmed) {
 			return "", fmt.Errorf("the reset is incomplete: nothing was deleted, and no queue depends on this node. "+
-				"Repeat the reset, or empty the data directory if the node does not start. "+
+				"Repeat the reset. If the node does not start, empty the data directory, whose replicas have all moved to other nodes. "+
 				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them. Cause: %w", err)
 		} else if err != nil {
 			return "", fmt.Errorf("the node could not leave its cluster, and nothing was deleted: %w", err)

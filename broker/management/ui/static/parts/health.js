@@ -50,6 +50,7 @@ export function NodeState({ of: node }) {
  */
 const labels = {
   no_metadata_majority: ["bad", "No majority"],
+  data_directory_missing: ["bad", "Data directory missing"],
   no_leader: ["bad", "Queues without a leader"],
   no_failure_tolerance: ["warn", "No failure tolerance"],
   broken_link: ["bad", "Nodes cannot connect"],
