@@ -39,6 +39,8 @@ type GroupsMeta interface {
 // The meta group holds the desired membership (GroupInfo.Target). The group's Raft configuration is the actual membership. Each step of a
 // move reads both, so a new leader can continue a move that the previous leader left unfinished.
 type Groups struct {
+	Stored *StoredGroups // optional; set it before Run
+
 	self   string // ServerID
 	meta   GroupsMeta
 	host   *group.Host
@@ -46,7 +48,8 @@ type Groups struct {
 	wake   chan struct{}
 	failed map[uint64]string // the last logged error of each group that cannot be opened
 
-	without map[uint64]bool // groups whose local data is discarded or being discarded
+	without map[uint64]bool   // groups whose local data is discarded or being discarded
+	origins map[uint64]uint64 // the origins that the host has recorded
 }
 
 // NewGroups returns a Groups, which does nothing until Run.
@@ -54,7 +57,7 @@ func NewGroups(self string, m GroupsMeta, host *group.Host, logger *slog.Logger)
 	return &Groups{
 		self: self, meta: m, host: host, logger: orDefault(logger),
 		wake: make(chan struct{}, 1), failed: make(map[uint64]string),
-		without: make(map[uint64]bool),
+		without: make(map[uint64]bool), origins: make(map[uint64]uint64),
 	}
 }
 
@@ -79,6 +82,7 @@ func (g *Groups) Run(ctx context.Context) error {
 
 // pass checks each group once. It reports whether a move has more steps.
 func (g *Groups) pass(ctx context.Context) (again bool) {
+	g.restoreUnknown(ctx)
 	for _, info := range g.meta.Groups() {
 		if !g.hold(ctx, info) {
 			continue
@@ -101,25 +105,41 @@ func (g *Groups) hold(ctx context.Context, info meta.GroupInfo) bool {
 	switch {
 	case hosts:
 		delete(g.without, info.ID)
-		err = g.host.Ensure(info.ID, info.Initial)
+		if err = g.checkOrigin(info); err == nil {
+			err = g.host.Ensure(info.ID, info.Initial)
+		}
 	case !g.without[info.ID] && g.unwanted(ctx, info.ID):
-		err = g.host.Discard(info.ID)
+		if err = g.checkOrigin(info); err == nil {
+			err = g.host.Discard(info.ID)
+		}
 		g.without[info.ID] = err == nil
 	}
+	g.logFailure(info.ID, hosts, err)
+	return hosts && err == nil
+}
+
+// logFailure logs the outcome of opening or deleting a replica, unless it is a success or the same as before.
+func (g *Groups) logFailure(id uint64, assigned bool, err error) {
 	if err == nil {
-		delete(g.failed, info.ID)
-		return hosts
+		delete(g.failed, id)
+	} else if text := err.Error(); g.failed[id] != text {
+		g.failed[id] = text
+		g.logger.Error("failed to open or delete this node's replica of a queue group", "group", id, "assigned_to_node", assigned, "error", err)
 	}
-	if text := err.Error(); g.failed[info.ID] != text {
-		g.failed[info.ID] = text
-		g.logger.Error("failed to open or delete this node's replica of a queue group", "group", info.ID, "assigned_to_node", hosts, "error", err)
-	}
-	return false
 }
 
 // unwanted confirms that this node should have no replica of the group. It uses a read barrier, because the local metadata may be stale
 // after a restart or a partition.
 func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
+	if !g.current(ctx) {
+		return false // the next pass asks again
+	}
+	info, known := g.meta.Group(id)
+	return known && !info.Hosts(g.self)
+}
+
+// current reports whether the node has joined, and has passed a read barrier.
+func (g *Groups) current(ctx context.Context) bool {
 	select {
 	case <-g.meta.Ready():
 	default:
@@ -127,11 +147,7 @@ func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	if err := g.meta.Current(ctx); err != nil {
-		return false // the next pass asks again
-	}
-	info, known := g.meta.Group(id)
-	return known && !info.Hosts(g.self)
+	return g.meta.Current(ctx) == nil
 }
 
 // lead moves the group's membership one step toward the target, and reports the current replicas to the meta group.

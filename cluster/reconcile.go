@@ -49,6 +49,9 @@ type reconciler struct {
 	unsure       bool                   // set if some queues may not match their definitions yet
 	earlier      []queue.ID             // the recent queues of the previous periodic check
 
+	undefined atomic.Pointer[[]queue.ID] // the queues that may be orphans, as of the last full pass
+	logged    map[queue.ID]bool          // which of them were logged as orphans
+
 	wake   chan struct{}
 	mu     sync.Mutex
 	noted  map[queue.ID]struct{} // queues deleted or changed since the last pass
@@ -144,6 +147,7 @@ func (r *reconciler) check(ctx context.Context) error {
 	queues := append(r.earlier, r.recent...)
 	r.earlier, r.recent = r.recent, nil
 	r.mu.Unlock()
+	r.logOrphans()
 	switch {
 	case r.unsure || r.due(time.Now()):
 		r.noteAll()
@@ -171,7 +175,19 @@ func (r *reconciler) hasPendingQueues() (yes bool) {
 			defined = t.CountAt(r.self.Node)
 		}
 	})
-	r.log.Locked(func(s *queue.State) { yes = s.Totals().Unfinished > 0 || s.QueueCount() != defined })
+	orphans := r.orphanIDs()
+	r.log.Locked(func(s *queue.State) {
+		count := s.QueueCount()
+		for _, id := range orphans {
+			if s.Queue(id) != nil {
+				count--
+			}
+		}
+		yes = count != defined || (s.Totals().Unfinished > 0 && slices.ContainsFunc(s.Unfinished(), func(id queue.ID) bool {
+			_, orphan := slices.BinarySearch(orphans, id)
+			return !orphan
+		}))
+	})
 	return yes
 }
 
@@ -184,6 +200,7 @@ func (r *reconciler) pass(ctx context.Context) error {
 	if !all {
 		return r.execute(ctx, r.changes(noted))
 	}
+	r.findOrphans()
 	p := r.differences(time.Now())
 	r.lastFullPass, r.unsure = time.Now(), false
 	return r.execute(ctx, p)
@@ -317,8 +334,8 @@ func (r *reconciler) differencesAmong(queues []queue.ID, now time.Time) plan {
 	return p
 }
 
-// definition is what the local definitions say about a queue ID. If neither flag is set, they have not allocated the ID yet: the queue is
-// new, and the local definitions lag.
+// definition is what the local definitions say about a queue ID. If neither flag is set, they have not allocated the ID: the queue is
+// an orphan, or it is new and the local definitions lag.
 type definition struct {
 	exists, deleted bool
 	elsewhere       bool // the queue is defined, but not in this group
@@ -338,7 +355,7 @@ func (r *reconciler) compare(queues []queue.ID, visit func(id queue.ID, want *de
 				if q := t.QueueByID(id); q != nil && r.holds(q) {
 					wanted[i] = definition{exists: true, settings: t.Settings(q)}
 				} else {
-					wanted[i] = definition{deleted: id <= t.LastID() && (q == nil || q.Move().Number == 0), elsewhere: q != nil}
+					wanted[i] = definition{deleted: id <= t.LastID() && !r.keeps(t, id) && (q == nil || q.Move().Number == 0), elsewhere: q != nil}
 				}
 			}
 		})

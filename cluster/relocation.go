@@ -171,7 +171,7 @@ func (r *reconciler) moveState(id queue.ID) moveState {
 	r.meta.View(func(t *topology.Topology) {
 		q := t.QueueByID(id)
 		if m.allocated = id <= t.LastID(); q == nil {
-			m.orphan = m.proves && !m.allocated
+			m.orphan = (m.proves && !m.allocated) || r.keeps(t, id)
 			return
 		}
 		move := q.Move()

@@ -1957,6 +1957,7 @@ type MetaNode struct {
 	Level            uint64 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`                                                 // the highest cluster level that its version supports
 	Retiring         bool   `protobuf:"varint,13,opt,name=retiring,proto3" json:"retiring,omitempty"`                                           // remove_node has started; set by MetaRetire, and kept when the node restarts
 	DeleteNonDurable bool   `protobuf:"varint,14,opt,name=delete_non_durable,json=deleteNonDurable,proto3" json:"delete_non_durable,omitempty"` // the removal may finish although the node's non-durable queues have messages
+	LastGroup        uint64 `protobuf:"varint,20,opt,name=last_group,json=lastGroup,proto3" json:"last_group,omitempty"`                        // in a registration only: the highest ID of a queue group on the node's disk; used from level 7
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2089,6 +2090,13 @@ func (x *MetaNode) GetDeleteNonDurable() bool {
 	return false
 }
 
+func (x *MetaNode) GetLastGroup() uint64 {
+	if x != nil {
+		return x.LastGroup
+	}
+	return 0
+}
+
 // MetaRetire is one step in the removal of a node by remove_node.
 type MetaRetire struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -2210,6 +2218,7 @@ type MetaEnsureGroups struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Sets          []*MetaReplicas        `protobuf:"bytes,2,rep,name=sets,proto3" json:"sets,omitempty"`
 	Size          uint32                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"` // replicas per group, once there are enough nodes
+	Gap           uint32                 `protobuf:"varint,4,opt,name=gap,proto3" json:"gap,omitempty"`   // IDs to leave out before the new groups; used from level 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2261,6 +2270,13 @@ func (x *MetaEnsureGroups) GetSets() []*MetaReplicas {
 func (x *MetaEnsureGroups) GetSize() uint32 {
 	if x != nil {
 		return x.Size
+	}
+	return 0
+}
+
+func (x *MetaEnsureGroups) GetGap() uint32 {
+	if x != nil {
+		return x.Gap
 	}
 	return 0
 }
@@ -2866,6 +2882,7 @@ type MetaGroup struct {
 	Heir          string                 `protobuf:"bytes,10,opt,name=heir,proto3" json:"heir,omitempty"`      // source of the latest forced recovery
 	Empty         bool                   `protobuf:"varint,11,opt,name=empty,proto3" json:"empty,omitempty"`   // that recovery started without data
 	Chosen        bool                   `protobuf:"varint,12,opt,name=chosen,proto3" json:"chosen,omitempty"` // an operator chose the preferred leader
+	Origin        uint64                 `protobuf:"varint,20,opt,name=origin,proto3" json:"origin,omitempty"` // differs between two groups that got the same ID; 0 below level 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2982,6 +2999,13 @@ func (x *MetaGroup) GetChosen() bool {
 		return x.Chosen
 	}
 	return false
+}
+
+func (x *MetaGroup) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
 }
 
 // MetaOrigin is one node's entry in the deduplication table.
@@ -3474,7 +3498,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"C\n" +
 	"\vMetaOverlap\x124\n" +
-	"\tprocesses\x18\x01 \x03(\v2\x16.warren.v1.MetaProcessR\tprocesses\"\xea\x02\n" +
+	"\tprocesses\x18\x01 \x03(\v2\x16.warren.v1.MetaProcessR\tprocesses\"\x89\x03\n" +
 	"\bMetaNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -3490,7 +3514,9 @@ const file_meta_proto_rawDesc = "" +
 	"\adrained\x18\v \x01(\bR\adrained\x12\x14\n" +
 	"\x05level\x18\f \x01(\x04R\x05level\x12\x1a\n" +
 	"\bretiring\x18\r \x01(\bR\bretiring\x12,\n" +
-	"\x12delete_non_durable\x18\x0e \x01(\bR\x10deleteNonDurable\"\xa5\x01\n" +
+	"\x12delete_non_durable\x18\x0e \x01(\bR\x10deleteNonDurable\x12\x1d\n" +
+	"\n" +
+	"last_group\x18\x14 \x01(\x04R\tlastGroup\"\xa5\x01\n" +
 	"\n" +
 	"MetaRetire\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
@@ -3504,11 +3530,12 @@ const file_meta_proto_rawDesc = "" +
 	"\x06FINISH\x10\x02\"Z\n" +
 	"\fMetaMaintain\x120\n" +
 	"\aprocess\x18\x01 \x01(\v2\x16.warren.v1.MetaProcessR\aprocess\x12\x18\n" +
-	"\adrained\x18\x02 \x01(\bR\adrained\"g\n" +
+	"\adrained\x18\x02 \x01(\bR\adrained\"y\n" +
 	"\x10MetaEnsureGroups\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12+\n" +
 	"\x04sets\x18\x02 \x03(\v2\x17.warren.v1.MetaReplicasR\x04sets\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\rR\x04size\" \n" +
+	"\x04size\x18\x03 \x01(\rR\x04size\x12\x10\n" +
+	"\x03gap\x18\x04 \x01(\rR\x03gap\" \n" +
 	"\fMetaReplicas\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x87\x01\n" +
 	"\rMetaSetTarget\x12\x14\n" +
@@ -3553,7 +3580,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06limits\x18\x02 \x03(\v2%.warren.v1.MetaUserLimits.LimitsEntryR\x06limits\x1a9\n" +
 	"\vLimitsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9b\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb3\x02\n" +
 	"\tMetaGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\ainitial\x18\x02 \x03(\tR\ainitial\x12\x1a\n" +
@@ -3567,7 +3594,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x04heir\x18\n" +
 	" \x01(\tR\x04heir\x12\x14\n" +
 	"\x05empty\x18\v \x01(\bR\x05empty\x12\x16\n" +
-	"\x06chosen\x18\f \x01(\bR\x06chosen\"y\n" +
+	"\x06chosen\x18\f \x01(\bR\x06chosen\x12\x16\n" +
+	"\x06origin\x18\x14 \x01(\x04R\x06origin\"y\n" +
 	"\n" +
 	"MetaOrigin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +

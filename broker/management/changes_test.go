@@ -65,6 +65,7 @@ var exampleBodies = map[string]string{
 	"PUT /api/queues/quorum/{vhost}/{queue}/leader":               `{"node":"n2"}`,
 	"POST /api/queues/quorum/replicas/on/{node}/grow":             `{"vhost_pattern":".*","queue_pattern":".*","strategy":"all"}`,
 	"PUT /api/warren/queues/{vhost}/{queue}/move":                 `{"node":"n2"}`,
+	"POST /api/warren/orphans/":                                   `{"id":"7"}`,
 	"POST /api/warren/rebalance":                                  `{"type":"quorum"}`,
 	"POST /api/warren/replicas/grow":                              `{"count":2,"vhost_pattern":".*","queue_pattern":".*","strategy":"all"}`,
 	"PUT /api/warren/groups/{group}/leader":                       `{"node":"n1"}`,

@@ -177,6 +177,8 @@ type queueIndex struct {
 	list   []queueName // immutable once returned
 	count  int         // the topology's queue count when list was built
 	lastID queue.ID
+
+	recoveries uint64
 }
 
 type queueName struct {
@@ -195,11 +197,15 @@ func (a queueName) compare(b queueName) int {
 }
 
 // names returns the queues to list, sorted by virtual host and name. It reuses the cached list while the last queue ID and the queue count
-// are unchanged. That detects every change: a new queue raises the last ID, and a deletion without a new queue lowers the count.
+// are unchanged. That detects every change: a new queue raises the last ID, and a deletion without a new queue lowers the count. Only
+// a recovered orphan has an old ID.
 func (x *queueIndex) names(t *topology.Topology) []queueName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	count, lastID := t.QueueCount(), t.LastID()
+	if t.Recoveries() != x.recoveries {
+		x.list, x.count, x.lastID, x.recoveries = allNames(t), count, lastID, t.Recoveries()
+	}
 	if x.list != nil && count == x.count && lastID == x.lastID {
 		return x.list
 	}

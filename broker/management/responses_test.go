@@ -29,7 +29,7 @@ const recordedAnswers = "testdata/answers.json"
 // unrecorded lists the routes that stream their response or have their own test.
 var unrecorded = []string{
 	"/api/warren/vhosts/{vhost}/amqp", sse.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective",
-	"/api/warren/queues/{vhost}/{queue}/messages/edit",
+	"/api/warren/queues/{vhost}/{queue}/messages/edit", "/api/warren/orphans/{vhost}/{name}",
 }
 
 // refusing lists the routes whose example request is expected to fail.

@@ -175,6 +175,7 @@ func (s *Server) clusterRoutes(defs api.Catalog) []api.Route {
 	return slices.Concat(
 		s.nodeAPI.routes(),
 		s.queueGroups.routes(),
+		(&orphanAPI{defs: defs, audit: s.audit, queueGroups: s.queueGroups}).routes(),
 		(&replicaAPI{
 			defs: defs, audit: s.audit, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, replicas: cfg.Replicas,
 			closed: cfg.Restrictions.replicas(),

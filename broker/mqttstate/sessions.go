@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 func (o Open) apply(c *change) (Result, error) {
@@ -34,6 +36,11 @@ func (o Open) apply(c *change) (Result, error) {
 	}
 	c.modify(s, func() {
 		s.Generation, s.Owner, s.User = c.nextSerial(), owner, o.User
+		if c.level >= level.Seventh {
+			// The publish numbers follow the skips of the serial number, because a flow record can go back in time while queues remember
+			// its stamps. The rounding leaves them alone between two skips.
+			s.NextNumber = max(s.NextNumber, c.serial>>20<<20)
+		}
 		s.Expiry, s.Disconnected, s.Will = o.Expiry, time.Time{}, o.Will
 	})
 	return Result{Session: s.Clone(), Resumed: resumed}, nil

@@ -130,6 +130,13 @@ func (s *State) Recover() {
 	})
 }
 
+// SkipSerial passes the serial number through skip, which must not lower it. Queues and flow records may remember the numbers of an
+// abandoned history.
+func (s *State) SkipSerial(skip func(uint64) uint64) {
+	s.revision++
+	s.serial = skip(s.serial)
+}
+
 // Stats are the sizes of the state.
 type Stats struct {
 	Sessions, Connected, Shares, PendingWills int

@@ -47,6 +47,7 @@ const (
 	kindEndMove
 	kindUnpinQueues
 	kindBeginMoveWithFloor
+	kindRecoverQueue
 )
 
 // EncodeCommand encodes a command for the meta group's log: a version byte, the kind, and the fields in order. Argument
@@ -102,6 +103,9 @@ func EncodeCommand(c Command) []byte {
 		w.trailingFlag(c.Legacy)
 	case ReviseQueue:
 		w.begin(kindReviseQueue, c.Queue.VHost)
+		w.queue(&c.Queue)
+	case RecoverQueue:
+		w.begin(kindRecoverQueue, c.Queue.VHost)
 		w.queue(&c.Queue)
 	case PauseQueue:
 		w.begin(kindPauseQueue, c.VHost, c.Name)
@@ -196,6 +200,8 @@ func (r *reader) command() Command {
 		return DeclareQueue{Queue: r.queue(r.string()), ServerNamed: r.bool(), Max: r.uint(math.MaxUint64), Legacy: r.trailingFlag()}
 	case kindReviseQueue:
 		return ReviseQueue{r.queue(r.string())}
+	case kindRecoverQueue:
+		return RecoverQueue{r.queue(r.string())}
 	case kindPauseQueue:
 		return PauseQueue{VHost: r.string(), Name: r.string(), Paused: r.bool()}
 	case kindDeleteQueue:

@@ -26,7 +26,7 @@ func (t *Topology) PrepareExport() func() (counters, objects []byte, groups map[
 		for _, v := range s.vhosts {
 			v.keepCopied(groups)
 		}
-		counters, s.head = s.head, nil
+		counters, s.head, s.skips = s.head, nil, nil
 		return counters, s.append(nil), groups
 	}
 }

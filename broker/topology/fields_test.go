@@ -45,5 +45,9 @@ func rareDefinitions(t *testing.T) *Topology {
 	if _, err := top.ApplyMirror(encodeStep(setAside{1, "aside"})); err != nil {
 		t.Fatal(err)
 	}
+	skipBy(top, 10)
+	if _, err := top.Apply(RecoverQueue{Queue{ID: 5, VHost: "/", Name: "recovered", Group: 1}}); err != nil {
+		t.Fatal(err)
+	}
 	return top
 }

@@ -72,7 +72,7 @@ func (t *Topology) CountAt(home string) int { return len(t.homes[home]) }
 // QueueCount returns the number of queues, including hidden ones.
 func (t *Topology) QueueCount() int { return len(t.byID) }
 
-// LastID returns the highest queue ID assigned so far.
+// LastID returns the highest queue ID assigned or skipped so far.
 func (t *Topology) LastID() queue.ID { return t.lastID }
 
 // Revisions returns the number of commands that may have changed the arguments or policies of existing queues. Snapshots omit this number,

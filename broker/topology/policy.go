@@ -286,5 +286,5 @@ func (t *Topology) SettingsRevision() uint64 {
 	if t.level < level.Fourth {
 		return 0
 	}
-	return t.appliedIndex
+	return t.skips.revision + t.appliedIndex
 }

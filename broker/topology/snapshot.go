@@ -15,8 +15,8 @@ import (
 const snapshotVersion = 1
 
 // AppendSnapshot appends the whole state to dst. The snapshot starts with the format version, the last queue ID and the last serial number.
-// Each vhost follows, with its limits, policies, exchanges, queues and bindings. The parameters and their links come last. All lists are
-// sorted.
+// Each vhost follows, with its limits, policies, exchanges, queues and bindings. The parameters, the skipped IDs and the links come
+// last. All lists are sorted.
 func (t *Topology) AppendSnapshot(dst []byte) []byte { return t.outline(t.Parameters()).append(dst) }
 
 // PrepareSnapshot returns a function that appends a snapshot of the current state, and that may run while later commands are applied. The
@@ -29,7 +29,8 @@ func (t *Topology) PrepareSnapshot() func(dst []byte) []byte {
 type snapshotOutline struct {
 	head   []byte // the version and the counters of IDs and serial numbers
 	vhosts []vhostOutline
-	tail   []byte
+
+	parameters, skips, links []byte
 }
 
 type vhostOutline struct {
@@ -63,7 +64,7 @@ func (s snapshotOutline) append(dst []byte) []byte {
 			w.binding(&b.Binding)
 		}
 	}
-	return append(w.buf, s.tail...)
+	return append(append(append(w.buf, s.parameters...), s.skips...), s.links...)
 }
 
 func (t *Topology) outline(parameters []Parameter) (s snapshotOutline) {
@@ -94,8 +95,9 @@ func (t *Topology) outline(parameters []Parameter) (s snapshotOutline) {
 	for i := range parameters {
 		w.parameter(&parameters[i])
 	}
+	s.parameters, s.skips, w.buf = w.buf, t.skips.encode(), nil
 	t.appendLinks(w, parameters)
-	s.tail = w.buf
+	s.links = w.buf
 	return s
 }
 
@@ -114,6 +116,7 @@ func RestoreTopology(snapshot []byte) (*Topology, error) {
 		}
 	}
 	t.restoreParameters(r)
+	t.restoreSkips(r)
 	t.restoreLinks(r)
 	if err := r.end(); err != nil {
 		return nil, err

@@ -41,6 +41,7 @@ type Topology struct {
 
 	lastID queue.ID
 	serial uint64 // last serial number assigned to an exchange or binding
+	skips  skips
 
 	level     uint64 // the cluster level; not in snapshots, see SetLevel
 	revisions uint64 // not replicated; see Revisions
@@ -159,6 +160,8 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.declareQueue(c)
 	case ReviseQueue:
 		return t.reviseQueue(c)
+	case RecoverQueue:
+		return t.recoverQueue(c)
 	case PauseQueue:
 		return t.pauseQueue(c)
 	case BeginMove:

@@ -90,6 +90,10 @@ type State struct {
 // New returns a state without workers.
 func New() *State { return &State{records: make(map[Key]Record)} }
 
+// SkipGeneration passes the last generation through skip, which must not lower it. A process may still hold an assignment of an abandoned
+// history.
+func (s *State) SkipGeneration(skip func(uint64) uint64) { s.generation = skip(s.generation) }
+
 // Len returns the number of records.
 func (s *State) Len() int { return len(s.records) }
 

@@ -71,6 +71,7 @@ type Config struct {
 	Transport raft.Transport // Raft addresses are ServerIDs
 	Conns     Conns
 	Members   func() []Member // may include this node
+	LastGroup uint64          // the highest ID of a queue group on this node's disk
 	// Replica queries the status of a queue group's replica on the given node. If Replica is nil, forced recovery is unavailable.
 	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
 	// ClosedReplica asks a node how much of its corrupt replica is still readable. If ClosedReplica is nil, corrupt replicas

@@ -79,9 +79,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.order.Lock()
 	f.mu.Lock()
 	forgotten := lastForgotten(f.state)
-	eff := f.state.apply(l.Index, &e, f.events)
-	f.state.topology.SetAppliedIndex(l.Index)
-	f.state.noteLineage(l)
+	eff := f.state.applyLog(l, &e, f.events)
 	if lastForgotten(f.state) != forgotten {
 		f.shrunk = time.Now()
 	}

@@ -220,6 +220,9 @@ func (p *placer) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 		}
 		// To be idempotent, the command ignores the first n replica sets if the node already has n groups. Fill those with placeholders.
 		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(p.cfg.Replicas)}
+		if len(v.groups) > 0 {
+			c.Gap = groupGap(p.cfg, v.nodes)
+		}
 		for range have[n.ID] {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{})
 		}

@@ -133,6 +133,8 @@ func byID(a, b Node) int { return strings.Compare(a.ID, b.ID) }
 // GroupInfo is the meta group's record of a queue group. Copies share its slices, so never modify a slice in place.
 type GroupInfo struct {
 	ID uint64
+	// Origin differs between two groups that got the same ID because the meta group went back in time. It is 0 if unknown, as below level 7.
+	Origin uint64
 	// Initial lists the group's original replicas. Only these may bootstrap the group, using this list as the Raft configuration. The list
 	// is cleared once the group has had a leader, so that a replica that later loses its log resynchronizes from the leader instead of
 	// bootstrapping the group again.
@@ -162,10 +164,11 @@ func (g GroupInfo) Hosts(id string) bool {
 
 func groupToProto(g GroupInfo) *pb.MetaGroup {
 	return &pb.MetaGroup{Id: g.ID, Initial: g.Initial, Replicas: g.Replicas, Target: g.Target, Preferred: g.Preferred,
-		Size: uint32(g.Size), Term: g.Term, Index: g.Index, Life: g.Life, Heir: g.Heir, Empty: g.Empty, Chosen: g.Chosen}
+		Size: uint32(g.Size), Term: g.Term, Index: g.Index, Life: g.Life, Heir: g.Heir, Empty: g.Empty, Chosen: g.Chosen, Origin: g.Origin}
 }
 
 func groupFromProto(p *pb.MetaGroup) GroupInfo {
 	return GroupInfo{ID: p.GetId(), Initial: p.GetInitial(), Replicas: p.GetReplicas(), Target: p.GetTarget(), Preferred: p.GetPreferred(),
-		Size: int(p.GetSize()), Term: p.GetTerm(), Index: p.GetIndex(), Life: p.GetLife(), Heir: p.GetHeir(), Empty: p.GetEmpty(), Chosen: p.GetChosen()}
+		Size: int(p.GetSize()), Term: p.GetTerm(), Index: p.GetIndex(), Life: p.GetLife(), Heir: p.GetHeir(), Empty: p.GetEmpty(), Chosen: p.GetChosen(),
+		Origin: p.GetOrigin()}
 }

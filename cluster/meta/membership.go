@@ -126,6 +126,7 @@ func (m *membership) joinOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.bootstrap.clusterID(), Lost: m.bootstrap.lost()}
+	req.Node.LastGroup = m.cfg.LastGroup
 	resp, err := m.join(ctx, req)
 	if err != nil {
 		return err

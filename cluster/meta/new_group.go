@@ -17,7 +17,7 @@ func (ga *groupAdmin) PlaceGroup(leader string, size int) []string {
 // AddGroup creates a group on the replicas that PlaceGroup has chosen. known is the number of groups of that size which the caller has seen
 // with the same preferred leader. If there are more by now, AddGroup creates none, so concurrent callers share one new group.
 func (ga *groupAdmin) AddGroup(ctx context.Context, replicas []string, size, known int) error {
-	c := &pb.MetaEnsureGroups{Node: replicas[0], Size: uint32(size)}
+	c := &pb.MetaEnsureGroups{Node: replicas[0], Size: uint32(size), Gap: groupGap(ga.cfg, ga.local.Nodes())}
 	for range known {
 		c.Sets = append(c.Sets, &pb.MetaReplicas{}) // placeholders, as in placer.newGroups
 	}

@@ -87,12 +87,15 @@ func (s *state) setPair(encoded []byte, eff *effects) error {
 	old := s.pair
 	newCopy := next.Role == pair.Standby && next.CopyEpoch != old.CopyEpoch
 	switch {
-	case next.Version != old.Version, newCopy && next.UsedIDs != int64(s.topology.LastID()):
+	case next.Version != old.Version, newCopy && next.UsedIDs != int64(s.topology.UsedIDs()):
 		return pair.ErrChanged
 	case next.Frozen && !next.Closed:
 		return fmt.Errorf("%w standby state: a frozen cluster must be closed", ErrInvalid)
 	case next.Epoch < old.Epoch, next.Epoch == old.Epoch && next.Frozen != old.Frozen:
 		return fmt.Errorf("%w standby state: epoch %d cannot follow epoch %d", ErrInvalid, next.Epoch, old.Epoch)
+	}
+	if newCopy || !next.Closed {
+		s.topology.SkipIDs(!newCopy || old.Role != pair.Standby) // a new copy replaces all queues of an earlier one
 	}
 	s.storePair(new(old.Replace(next)))
 	eff.paired = true

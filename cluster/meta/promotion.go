@@ -3,14 +3,19 @@ package meta
 import (
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // promoted runs in the entry in which a frozen standby or fenced cluster becomes the primary of a new generation. s.pair is already the
 // new state.
 func (s *state) promoted(forced bool, at time.Time, eff *effects) {
 	eff.reassigned = true
+	if s.level >= level.Seventh { // the other cluster's serial number has skipped to the clock
+		s.mqtt.SkipSerial(func(n uint64) uint64 { return max(n, lineage.Floor(at.UnixNano())) })
+	}
 	eff.evictions = append(eff.evictions, s.mqtt.Promote(mqttstate.Promotion{
 		At: at, Forced: forced, Copied: !forced || s.pair.Promotion.FromStandby,
 		RecoveryEpoch: func(group uint64) uint64 { return s.groups[group].Life },

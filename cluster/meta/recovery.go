@@ -109,6 +109,9 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Recover
 	var most peer.Replica
 	var closed, longest []string
 	for id, e := range gr.replicaStatuses(ctx, g) {
+		if gr.local.Level() >= level.Seventh { // a meta group that has gone back in time may lack the replica's recovery epoch
+			r.epoch = max(r.epoch, peer.RecoveryEpochOf(e.Term))
+		}
 		gone := errors.Is(e.err, ErrNotRunning) || status.Code(e.err) == codes.NotFound
 		switch {
 		case e.err != nil && !gone:
@@ -208,7 +211,7 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 	switch {
 	case !known:
 		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
-	case c.GetLife() != g.Life+1:
+	case c.GetLife() <= g.Life, c.GetLife() > g.Life+1 && s.level < level.Seventh:
 		return nil // already recovered
 	}
 	source := []string{c.GetHeir()}

@@ -202,7 +202,7 @@ func (ga *groupAdmin) EnsureGroup(ctx context.Context, size int) error {
 	size = min(size, MaxReplicas)
 	set := placement.Groups(ga.placeable(), ga.cfg.Self.ID, 1, size)[0]
 	return ga.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: &pb.MetaEnsureGroups{
-		Node: ga.cfg.Self.ID, Size: uint32(size), Sets: []*pb.MetaReplicas{{Ids: set}}}}}).err
+		Node: ga.cfg.Self.ID, Size: uint32(size), Sets: []*pb.MetaReplicas{{Ids: set}}, Gap: groupGap(ga.cfg, ga.local.Nodes())}}}).err
 }
 
 // Replicas returns the default number of replicas per group.

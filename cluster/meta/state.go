@@ -171,6 +171,9 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		return s.form(body.Form, eff)
 	case *pb.MetaCommand_Register:
 		eff.groups = true
+		if s.level >= level.Seventh {
+			s.lastGroup = max(s.lastGroup, body.Register.GetNode().GetLastGroup())
+		}
 		return s.register(index, nodeFromProto(body.Register.GetNode()), body.Register.GetAlive())
 	case *pb.MetaCommand_Overlap:
 		s.overlap(body.Overlap.GetProcesses())
@@ -230,6 +233,11 @@ func (s *state) define(encoded []byte, eff *effects) (topology.Result, error) {
 	c, err := topology.DecodeCommand(encoded)
 	if err != nil {
 		return topology.Result{}, fmt.Errorf("decode definition: %w", err)
+	}
+	if _, recovers := c.(topology.RecoverQueue); recovers && s.pair.Role != pair.None {
+		// The queue's ID can be lower than those for which the standby has made room.
+		return topology.Result{}, &topology.Error{Kind: topology.ErrPreconditionFailed, Text: "cannot recover an orphaned queue in a cluster " +
+			"that has a standby; run forget_standby first, and follow --overwrite on the standby afterward"}
 	}
 	r, err := s.topology.Apply(c)
 	if gone, ok := c.(topology.DeleteVHost); ok && err == nil {
@@ -315,8 +323,16 @@ func (s *state) ensureGroups(c *pb.MetaEnsureGroups) error {
 		if err := s.checkReplicas(set); err != nil {
 			return err
 		}
+		g := GroupInfo{Initial: set, Replicas: set, Target: set, Preferred: c.GetNode(), Size: size}
+		if s.level >= level.Seventh {
+			g.Origin = s.topology.SettingsRevision() // never repeats
+			if i == have {
+				s.lastGroup += uint64(c.GetGap())
+			}
+		}
 		s.lastGroup++
-		s.groups[s.lastGroup] = GroupInfo{ID: s.lastGroup, Initial: set, Replicas: set, Target: set, Preferred: c.GetNode(), Size: size}
+		g.ID = s.lastGroup
+		s.groups[g.ID] = g
 	}
 	return nil
 }
@@ -343,11 +359,15 @@ func (s *state) setTarget(c *pb.MetaSetTarget) error {
 
 func (s *state) setReplicas(c *pb.MetaSetReplicas) error {
 	g, known := s.groups[c.GetGroup()]
-	if !known {
+	if !known && (s.level < level.Seventh || c.GetGroup() == 0) {
 		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	}
 	if n := len(c.GetReplicas()); n == 0 || n > maxReported {
 		return fmt.Errorf("a queue group cannot have %d replicas", n)
+	}
+	if !known {
+		s.restoreGroup(c)
+		return nil
 	}
 	if cmp.Or(cmp.Compare(c.GetTerm(), g.Term), cmp.Compare(c.GetIndex(), g.Index)) < 0 {
 		return nil // the report was delayed or comes from an earlier leader

@@ -90,6 +90,17 @@ func recoveryCommands() []*command {
 		},
 		run: func(c *call, _ []string) error { return recoverQueues(c, force) },
 	}, {
+		use: "recover_orphaned_queue <id> <queue> [--vhost <vhost>]", minArgs: 2, maxArgs: 2, section: replication, tools: inCtl | inQueues,
+		short: "Declares a queue that has the messages of an orphaned queue",
+		long: "A queue is orphaned if the meta group has gone back to a time before its declaration. " +
+			"The command doctor lists such queues with their IDs.\n\n" +
+			"The new queue must be in the orphan's virtual host, and needs an unused name. It has the orphan's type, priorities and " +
+			"dead-letter exchange, but no other argument and no binding. Policies that match its name apply, and can remove messages.",
+		run: func(c *call, args []string) error {
+			c.out.banner("Recovering the orphaned queue ...")
+			return c.node.Post(c.ctx, control.Path("warren", "orphans", c.vhost, args[1]), map[string]string{"id": args[0]}, nil)
+		},
+	}, {
 		use: "force_standalone_khepri_boot", section: clustering, tools: inCtl,
 		short: "Turns the node into a single-node cluster after a majority of nodes is permanently lost",
 		long: "A cluster that has lost its majority cannot accept changes. " +

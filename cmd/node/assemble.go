@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -264,6 +265,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		Transport: b.cluster.Transports.Transport(metaGroup),
 		Conns:     b.conns,
 		Members:   b.metaMembers,
+		LastGroup: slices.Max(append(b.log.Groups(), 0)),
 		Slow:      b.view.Slow,
 		Replica:   b.cluster.Transports.Replica,
 		Limits:    b.cfg.ClusterLimits,

@@ -59,7 +59,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, Certificates: b.certificateHealth(),
-		ObjectStore: b.objectStore, Claim: b.claim, Reverts: b.cluster.Reverts,
+		ObjectStore: b.objectStore, Claim: b.claim, Reverts: b.cluster.Reverts, Orphans: b.cluster.Engines.Orphans,
 		Links: b.peerLinks, Throttling: b.slowNodes.Throttling, OpenFileLimit: b.cfg.openFileLimit, GoneAddresses: b.addresses.Gone,
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}

@@ -43,7 +43,7 @@ func (c pairedCluster) Loaded() bool {
 }
 
 func (c pairedCluster) Queues() (count int, lastID int64) {
-	c.b.cluster.Meta.View(func(t *topology.Topology) { count, lastID = t.QueueCount(), int64(t.LastID()) })
+	c.b.cluster.Meta.View(func(t *topology.Topology) { count, lastID = t.QueueCount(), int64(t.UsedIDs()) })
 	return count, lastID
 }
 

@@ -174,7 +174,9 @@ func (b *builder) startQueues(p *parts) {
 		b.leading.Lead(ctx, cluster.TransientGroup, b.cluster.Self.Epoch, b.transient)
 		return nil
 	})
-	p.start("groups", cluster.NewGroups(b.cluster.Self.Node, b.cluster.Meta, b.cluster.Host, b.cfg.Logger).Run)
+	groups := cluster.NewGroups(b.cluster.Self.Node, b.cluster.Meta, b.cluster.Host, b.cfg.Logger)
+	groups.Stored = &cluster.StoredGroups{IDs: b.log.Groups, Level: b.cluster.Meta.Level, Reverts: b.cluster.Reverts}
+	p.start("groups", groups.Run)
 }
 
 // joinTimeout limits the search for the cluster after a join command. The node accepts no admin commands during the search.

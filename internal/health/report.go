@@ -42,6 +42,7 @@ type Report struct {
 	ClaimedBy string `json:"claimed_by,omitempty"`
 
 	Reverts []Revert `json:"reverts,omitempty"` // those of the last day, oldest first
+	Orphans []Orphan `json:"orphans,omitempty"` // in the queue groups that the node leads
 
 	// The stream segment files that the node keeps until an operator deletes them.
 	SetAsideFiles uint64 `json:"set_aside_files,omitempty"`

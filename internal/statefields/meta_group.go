@@ -9,7 +9,7 @@ var metaGroup = declarations{
 		local("known unsupported"),
 	},
 	"meta.Node":      {stored("ID Name Zone PeerAddr AMQPAddr Version Epoch Joined Since Ended Drained Level Retiring DeleteNonDurable")},
-	"meta.GroupInfo": {stored("ID Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty")},
+	"meta.GroupInfo": {stored("ID Origin Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty")},
 	"meta.session":   {stored("epoch floor done lastMQTT")},
 	"pair.State": {stored(`Version ID Role Generation Odd Peer URLs Shift UsedIDs LocalUsers MaxLag MaxLagSuspended Closed Frozen ClosedAt
 		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Former Progress`)},
@@ -31,10 +31,13 @@ var metaGroup = declarations{
 	"topology.Topology": {
 		stored("vhosts parameters links"),
 		stored("lastID serial linkRevision").notIn(Backup|Standby, "each cluster has its own counters, which a standby only raises"),
+		stored("skips").notIn(Backup|Standby, "they describe this cluster's counters"),
 		derived("queueIndexes used parameterKeys linkCount level"),
 		local("arguments revisions work prepared deletion appliedIndex announced closed"),
 	},
 	"topology.queueIndexes": {derived("byID paused moving owned homes groups")},
+	"topology.skips":        {stored("revision usedIDs ranges recoveries")},
+	"topology.idRange":      {stored("first last")},
 	"topology.usage":        {derived("queues exchanges")},
 	"topology.vhost":        {stored("name def limits exchanges queues hidden bindings policies"), derived("sorted replies"), local("edits")},
 	"topology.VHost":        {stored("Name Description Tags DefaultQueueType Protected")},

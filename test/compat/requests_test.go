@@ -138,7 +138,7 @@ var usual = map[string]string{
 	"vhost-limits name": "max-queues", "user-limits name": "max-channels", "feature-flags name": "quorum_queue", "topic-permissions exchange": "amq.topic",
 	"within": "1", "unit": "weeks", "protocols": "amqp", "pattern": "q", "password": "secret", "filter": "rabbit", "group": "1",
 	"super-streams name": "super", "offsets name": "none", "groups name": "none", "streams queue": "s", "stream queue": "s",
-	"kind": "shovel", "id": "none", "links name": "none", "vhost name": "none", "federation-upstreams name": "none",
+	"kind": "shovel", "id": "none", "orphans name": "none", "links name": "none", "vhost name": "none", "federation-upstreams name": "none",
 }
 
 // there lists the setup requests that create the objects under test.

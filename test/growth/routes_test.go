@@ -70,6 +70,8 @@ var recipes = []recipe{
 	{match: `^POST /api/warren/restore/messages`, prepare: (*site).beginRestore, send: (*site).restoreMessages},
 	// This route needs an object store, and writes one object.
 	{match: `/object-store/claim$`, refused: 503},
+	// The cluster has no orphaned queue.
+	{match: `/orphans/`, names: "name=scratch", body: `{"id":"1"}`, refused: 404},
 
 	{match: `/gc$|/collection$`, handlerOnly: true},
 	{match: `/maintenance$|/suspension$`, disruptive: true},

@@ -120,7 +120,7 @@ func (s *State) Follow(o Offer, a Acceptance, caCert string, now time.Time) erro
 	if err := p.check(); err != nil {
 		return err
 	}
-	if p.Role != Primary || p.ID == "" || p.Generation == 0 || a.PastIDs < 0 || a.PastIDs > maxNumber ||
+	if p.Role != Primary || p.ID == "" || p.Generation == 0 || a.PastIDs < 0 || a.PastIDs > maxID ||
 		(!o.NewCopy && (p.ID != s.ID || p.Generation != s.Generation)) {
 		return errors.New("the primary's response does not match the request; check that both clusters run the same release")
 	}

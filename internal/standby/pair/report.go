@@ -24,6 +24,9 @@ type Report struct {
 // maxNumber limits the numbers that a peer may send, so that counting on from them cannot overflow.
 const maxNumber = 1 << 53
 
+// maxID is maxNumber for queue IDs. They skip to the clock in microseconds, and each new copy can add that much to the shift.
+const maxID = 1 << 61
+
 // Report returns the report of the cluster with the given ID.
 func (s *State) Report(clusterID string) Report {
 	return Report{
@@ -34,7 +37,7 @@ func (s *State) Report(clusterID string) Report {
 
 func (r *Report) check() error {
 	known := r.Role == None || r.Role == Primary || r.Role == Standby || r.Role == Fenced
-	if !known || r.ClusterID == "" || max(r.Generation, r.Attempt) > maxNumber || r.Shift > maxNumber || r.Shift < -maxNumber {
+	if !known || r.ClusterID == "" || max(r.Generation, r.Attempt) > maxNumber || r.Shift > maxID || r.Shift < -maxID {
 		return errors.New("the other cluster's report is malformed; check that both clusters run the same release")
 	}
 	return nil

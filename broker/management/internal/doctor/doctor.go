@@ -132,7 +132,7 @@ func (f *Facts) beyondHealth() []Finding {
 	if f.OnlyHealth {
 		return nil
 	}
-	return slices.Concat(f.Cluster.fullHTTPPorts(), f.Cluster.leftovers(), f.reverts())
+	return slices.Concat(f.Cluster.fullHTTPPorts(), f.Cluster.leftovers(), f.reverts(), f.orphans())
 }
 
 func (f *Facts) splitSilenced(all []Finding) (found, silenced []Finding) {

@@ -51,6 +51,7 @@ type Config struct {
 	Certificates           Certificates
 	Links                  *Links
 	Reverts                *revert.Record
+	Orphans                func() []model.Orphan
 	Throttling             func() *model.Throttling
 	GoneAddresses          func() []string
 	OpenFileLimit          uint64 // see model.Report
@@ -111,6 +112,7 @@ func (c *Checker) FullReport() model.Report {
 	r.Links, r.OtherSecret = c.cfg.Links.report(slices.DeleteFunc(ids, c.cfg.Meta.Replaced)), c.cfg.Links.Members.OtherSecret()
 	r.Throttling, r.OutOfFiles, r.GoneAddresses = c.cfg.Throttling(), outOfFiles(), c.cfg.GoneAddresses()
 	r.FullHTTP, r.Reverts = c.cfg.Endpoints.FullHTTP(), c.cfg.Reverts.Events()
+	r.Orphans = c.cfg.Orphans()
 	return r
 }
 

@@ -1,0 +1,87 @@
+//go:build system
+
+package sim
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// revertMeta stops all nodes, and starts them with their meta group replicas from the given copies.
+func (c *Cluster) revertMeta(t *testing.T, copies map[*Machine]*disk) {
+	t.Helper()
+	for _, m := range c.Machines {
+		m.Stop()
+	}
+	for m, d := range copies {
+		m.disk.stores["meta"] = d.stores["meta"]
+	}
+	c.Start()
+	if !c.AwaitReady(time.Minute) {
+		t.FailNow()
+	}
+}
+
+func (c *Cluster) copyAllDisks() map[*Machine]*disk {
+	copies := make(map[*Machine]*disk)
+	for _, m := range c.Machines {
+		copies[m] = m.copyDisk()
+	}
+	return copies
+}
+
+// The meta group loses the declaration of a queue, and in some cases of its queue group too.
+func TestAnOrphanIsKeptReportedAndRecovered(t *testing.T) {
+	for name, arguments := range map[string]wire.Table{
+		"in a known group":      {"x-queue-type": "stream"},
+		"in a lost group":       {"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(2)},
+		"with a single replica": {"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				m := c.Machines[0]
+				mustRequest(t, m, http.MethodPut, "/api/vhosts/shop", "{}")
+				mustRequest(t, m, http.MethodPut, "/api/permissions/shop/guest", `{"configure":".*","write":".*","read":".*"}`)
+				copies := c.copyAllDisks()
+				p := c.Publisher("p", m)
+				p.fillQueue("payroll", arguments, "1", "2", "3")
+				p.Abort()
+				c.revertMeta(t, copies)
+
+				p = c.Publisher("p again", m)
+				p.fillQueue("payroll", arguments, "4")
+				time.Sleep(6 * time.Minute) // longer than the interval of the reconciler's full pass
+				p.expectStored(m, "payroll", "4")
+				doctor := func() string { return m.request(http.MethodGet, "/api/warren/stuck", "").Body.String() }
+				report := doctor()
+				id := regexp.MustCompile(`recover_orphaned_queue (\d+)`).FindStringSubmatch(report)
+				if id == nil || !strings.Contains(report, "Queue 'payroll' in vhost '/' has 3 messages") {
+					t.Fatalf("doctor does not report the orphan: %s", report)
+				}
+				mustRequest(t, m, http.MethodGet, "/api/warren/backup", "")
+				mustRequest(t, m, http.MethodGet, "/api/queues?page=1", "")
+
+				body := fmt.Sprintf(`{"id":%q}`, id[1])
+				mustCall(t, m, http.MethodPost, "/api/warren/orphans/shop/found", body, http.StatusBadRequest, nil)
+				mustCall(t, m, http.MethodPost, "/api/warren/orphans/%2F/payroll", body, http.StatusBadRequest, nil)
+				mustCall(t, m, http.MethodPost, "/api/warren/orphans/%2F/found", `{"id":"first"}`, http.StatusBadRequest, nil)
+				mustCall(t, m, http.MethodPost, "/api/warren/orphans/%2F/found", body, http.StatusNoContent, nil)
+				mustCall(t, m, http.MethodPost, "/api/warren/orphans/%2F/again", body, http.StatusNotFound, nil)
+				p.publishIDs("", "found", nil, "5")
+				p.expectStored(m, "found", "1 2 3 5")
+				if list := m.request(http.MethodGet, "/api/queues?page=1", "").Body.String(); !strings.Contains(list, `"found"`) {
+					t.Errorf("the recovered queue is not listed: %s", list)
+				}
+				if report := doctor(); strings.Contains(report, "orphaned_queue") {
+					t.Errorf("doctor still reports the orphan: %s", report)
+				}
+			})
+		})
+	}
+}
