@@ -149,3 +149,37 @@ func TestMissingListIsReportedUntilItAppears(t *testing.T) {
 	put(t, own.CA, pemOf(root))
 	reports("")
 }
+
+func TestListOfACAsNewKeyAppliesToCertificatesOfItsOldKey(t *testing.T) {
+	root, otherRoot := issued{}.issue("root", asCA), issued{}.issue("other", asCA)
+	old, renewed, unrelated := root.issue("sub", asCA), root.issue("sub", asCA), otherRoot.issue("sub", asCA)
+	peer := old.issue("peer")
+	const revoked, unverified = "is revoked", "no valid signature"
+	for name, tc := range map[string]struct {
+		ofRoot, ofSub     []byte
+		chain, bestEffort string
+	}{
+		"not revoked":            {root.list(), renewed.list(), "", ""},
+		"revoked":                {root.list(), renewed.list(peer.revoked), revoked, revoked},
+		"the new key is revoked": {root.list(renewed.revoked), renewed.list(), unverified, ""},
+		"another root":           {root.list(), unrelated.list(peer.revoked), unverified, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			own := root.issue("own").install(t, dir, root, old, renewed, otherRoot, unrelated)
+			put(t, filepath.Join(dir, "root.crl"), tc.ofRoot)
+			put(t, filepath.Join(dir, "sub.crl"), tc.ofSub)
+			for check, want := range map[certs.CRLCheck]string{certs.CheckChain: tc.chain, certs.CheckPeer: tc.chain, certs.CheckBestEffort: tc.bestEffort} {
+				own.ClientCerts, own.Revocation = tlsfiles.RequireClientCerts, certs.Revocation{Check: check, Dirs: dir}
+				server, holder, err := own.Open()
+				if err != nil {
+					t.Fatal(err)
+				}
+				expect(t, server, clientOf(peer.install(t, t.TempDir(), old, root)).ForHost("localhost"), want)
+				if missing := holder.Status()[1].Missing; (len(missing) > 0) != (tc.chain == unverified) {
+					t.Errorf("check %d reports the missing lists %q", check, missing)
+				}
+			}
+		})
+	}
+}

@@ -44,7 +44,7 @@ func (p PeerCheck) Verify(state tls.ConnectionState) (err error) {
 	if err := checkDepth(chains, p.Depth); err != nil {
 		return err
 	}
-	if err := p.lists.Check(chains); err != nil {
+	if err := p.lists.Check(chains, p.Authorities.CAs()); err != nil {
 		return err
 	}
 	p.Authorities.CAs().MarkUsed(chains)

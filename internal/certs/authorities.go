@@ -80,6 +80,26 @@ func (c *CAs) issuers(cert *x509.Certificate) (chain []*x509.Certificate) {
 	return chain
 }
 
+// otherKeys returns the chains of the file's valid certificates that have the name of ca, and the same root as anchor. Unrelated CAs can
+// share a name, and their serial numbers mean different certificates.
+func (c *CAs) otherKeys(ca, anchor *x509.Certificate) (chains [][]*x509.Certificate) {
+	if c == nil {
+		return nil
+	}
+	chainOf := func(cert *x509.Certificate) []*x509.Certificate { return slices.Insert(c.issuers(cert), 0, cert) }
+	rootKey := func(chain []*x509.Certificate) []byte { return chain[len(chain)-1].RawSubjectPublicKeyInfo }
+	now := time.Now()
+	for _, other := range c.All {
+		if issuerKey(other.Subject) != issuerKey(ca.Subject) || other.Equal(ca) || now.Before(other.NotBefore) || now.After(other.NotAfter) {
+			continue
+		}
+		if chain := chainOf(other); bytes.Equal(rootKey(chain), rootKey(chainOf(anchor))) {
+			chains = append(chains, chain)
+		}
+	}
+	return chains
+}
+
 // outlasts reports whether a is the better of two certificates of one CA.
 func outlasts(a, b *x509.Certificate) bool {
 	now := time.Now()

@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,9 +12,10 @@ const missingListsMax = 20
 
 // unknownStatus is the error for a certificate that no current list covers.
 type unknownStatus struct {
-	cert, issuer *x509.Certificate
-	reason       string
-	expired      bool // an expired list covers it
+	issuance
+	reason     string
+	expired    bool // an expired list covers it
+	unverified bool // a list has the issuer's name, but no valid signature
 }
 
 func (u *unknownStatus) Error() string {
@@ -62,7 +62,7 @@ func (m *missingLists) from(d *directories) (problems []string) {
 	if earlier := m.refused; m.checked != d {
 		m.refused = nil
 		for _, u := range earlier {
-			m.addLocked(d.check(u.cert, u.issuer))
+			m.addLocked(d.check(u.issuance))
 		}
 		m.checked = d
 	}

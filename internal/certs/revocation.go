@@ -95,13 +95,15 @@ func (d *directories) refusesAll(check CRLCheck) bool {
 
 var errRevoked = errors.New("is revoked")
 
-// Check takes the verified chains of a peer. None may have a revoked certificate, and the status of one must be known.
-func (l *Lists) Check(chains [][]*x509.Certificate) (unknown error) {
+// Check takes the verified chains of a peer, and the CA file. No chain may have a revoked certificate, and the status of one must be known.
+func (l *Lists) Check(chains [][]*x509.Certificate, cas *CAs) (unknown error) {
 	if l == nil {
 		return nil
 	}
-	d, accepted := l.source.Current(), l.check == CheckBestEffort
+	d, accepted := l.source.Current(), false
+	var ineffective error
 	for _, chain := range chains {
+		anchor := chain[len(chain)-1]
 		if len(chain) == 1 { // the peer's own certificate is trusted, so only a list that it has signed can be verified
 			chain = []*x509.Certificate{chain[0], chain[0]}
 		}
@@ -110,10 +112,13 @@ func (l *Lists) Check(chains [][]*x509.Certificate) (unknown error) {
 		}
 		known := true
 		for i, issuer := range chain[1:] {
-			if err := d.check(chain[i], issuer); errors.Is(err, errRevoked) {
+			if err := d.check(issuance{chain[i], issuer, anchor, cas}); errors.Is(err, errRevoked) {
 				return err
 			} else if err != nil {
 				known, unknown = false, err
+				if u, is := errors.AsType[*unknownStatus](err); is && u.unverified {
+					ineffective = err
+				}
 			}
 		}
 		accepted = accepted || known
@@ -121,18 +126,52 @@ func (l *Lists) Check(chains [][]*x509.Certificate) (unknown error) {
 	if accepted {
 		return nil
 	}
+	if l.check == CheckBestEffort { // a list may be absent, but the operator relies on one that is there
+		l.missing.add(ineffective)
+		return nil
+	}
 	l.missing.add(unknown)
 	return unknown
 }
 
-// check returns nil if a current list shows that cert is not revoked. An expired list still revokes.
-func (d *directories) check(cert, issuer *x509.Certificate) error {
-	known, expired, reason := false, false, "is not in crl_sources; add it"
+// issuance is one link of a verified chain.
+type issuance struct {
+	cert, issuer *x509.Certificate
+	anchor       *x509.Certificate // the end of the chain
+	cas          *CAs
+}
+
+// checkSigner returns nil if the issuer has signed the list with any of its keys (RFC 5280, section 6.3.3 f).
+func (d *directories) checkSigner(l *list, of issuance) error {
+	err := l.checkSigner(of.issuer)
+	if err == nil {
+		return nil
+	}
+	for _, path := range of.cas.otherKeys(of.issuer, of.anchor) {
+		if l.checkSigner(path[0]) == nil && !d.revokesAny(path) {
+			return nil
+		}
+	}
+	return err
+}
+
+func (d *directories) revokesAny(chain []*x509.Certificate) bool {
+	for i, issuer := range chain[1:] {
+		if errors.Is(d.check(issuance{cert: chain[i], issuer: issuer}), errRevoked) {
+			return true
+		}
+	}
+	return false
+}
+
+// check returns nil if a current list shows that the certificate is not revoked. An expired list still revokes.
+func (d *directories) check(of issuance) error {
+	cert, known, expired, unverified, reason := of.cert, false, false, false, "is not in crl_sources; add it"
 	for _, l := range d.byIssuer[issuerKey(cert.Issuer)] {
 		_, revoked := l.revoked[cert.SerialNumber.Text(16)]
-		switch err := l.checkSigner(issuer); {
+		switch err := d.checkSigner(l, of); {
 		case err != nil:
-			reason = fmt.Sprintf("has no valid signature of that CA (%v); replace it", err)
+			unverified, reason = true, fmt.Sprintf("has no valid signature of that CA (%v); replace it, or add the CA's new certificate to cacertfile", err)
 		case revoked:
 			return fmt.Errorf("the certificate %q with serial number %X %w", cert.Subject, cert.SerialNumber, errRevoked)
 		case !l.covers(cert):
@@ -146,5 +185,5 @@ func (d *directories) check(cert, issuer *x509.Certificate) error {
 	if known {
 		return nil
 	}
-	return &unknownStatus{cert, issuer, reason, expired}
+	return &unknownStatus{of, reason, expired, unverified}
 }

@@ -23,7 +23,7 @@ type Status struct {
 	Items []Item
 	Error string // why the files cannot be loaded as they are now; "" if they are in use
 
-	Missing []string // describes each revocation list for lack of which peers are refused
+	Missing []string // describes each revocation list for lack of which peers are refused, or are not checked
 }
 
 // Kind is the kind of an Item. It is also a label of a metric.

@@ -92,7 +92,7 @@ var certificatePredicates = map[string]string{
 	CertificateReloadFailed: "cannot reload a certificate, key or revocation list",
 	RevocationListExpiring:  "uses a certificate revocation list that expires soon",
 	RevocationListExpired:   "uses a certificate revocation list that has expired",
-	RevocationListMissing:   "refuses certificates because it lacks a revocation list",
+	RevocationListMissing:   "cannot check certificates because it lacks a revocation list",
 }
 
 // certificateProblems returns one problem per kind.
