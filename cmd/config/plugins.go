@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
@@ -106,11 +107,13 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 		case err == nil:
 			names, err := plugins.ParseFile(text)
 			if err != nil {
+				s.pluginsLost = true
 				s.reportPluginError(fmt.Errorf("%s: %w (this file turns no protocol on until it is corrected)", file, err))
 				return nil
 			}
 			return row.set(strings.Join(names, ","), file, enabledPlugins)
 		case named != "" || !errors.Is(err, fs.ErrNotExist):
+			s.pluginsLost = true
 			s.warn("cannot read the list of enabled plugins, so it turns no protocol on: %v", err)
 			return nil
 		}
@@ -141,7 +144,27 @@ func (s *Settings) completePlugins() (errs error) {
 			errs = errors.Join(errs, fmt.Errorf("%s: unknown plugin %q; use one of: %s", origin.Prefix(), name, strings.Join(plugins.Names(), ", ")))
 		}
 	}
+	if !origin.Default || s.pluginsLost {
+		s.holdUnlistedListeners()
+	}
 	return errs
+}
+
+// holdUnlistedListeners keeps the Erlang section of a disabled plugin from opening a port. RabbitMQ ignores such a section, so files keep
+// one long after the plugin is gone.
+func (s *Settings) holdUnlistedListeners() {
+	p := &s.Node.Protocols
+	p.Dormant = nil
+	for _, row := range s.table {
+		plugin, name := pluginOf(row.setAs), s.erlang.nameOf(row)
+		if plugin == "" || name == "" || !strings.HasSuffix(row.Flag, "-listen") || slices.Contains(plugins.WithDependencies(p.Plugins), plugin) {
+			continue
+		}
+		if address := row.Value.String(); address != "" && address != node.Nowhere {
+			p.Dormant = append(p.Dormant, row.Flag)
+			s.warn("%s: %s opens no port, because the list of enabled plugins lacks %s; enable the plugin, or remove its section", row.source, name, plugin)
+		}
+	}
 }
 
 // reportPluginError records an error in the list of plugins for CheckPlugins. The server only logs it as a warning, because earlier

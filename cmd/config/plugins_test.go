@@ -35,3 +35,36 @@ func TestPluginFileIsUnderstoodOrRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestErlangSectionDoesNotEnableAnUnlistedPlugin(t *testing.T) {
+	const mqtt = "{rabbitmq_mqtt, [{tcp_listeners, [1883]}, {allow_anonymous, true}]}"
+	for _, c := range []struct {
+		section, list, enabled string
+		warns                  bool
+	}{
+		{mqtt, "[rabbitmq_management].", "", true},
+		{mqtt, "[].", "", true},
+		{mqtt, "[rabbitmq_mqtt // malformed", "", true},
+		{"{rabbitmq_stomp, [{ssl_listeners, [61614]}]}", "[rabbitmq_mqtt].", "rabbitmq_mqtt", true},
+		{"{rabbitmq_web_stomp, [{port, 15674}]}", "[].", "", true},
+		{"{rabbitmq_web_mqtt, [{tcp_config, [{port, 15675}]}]}", "[].", "", true},
+		{"{rabbitmq_stream, [{tcp_listeners, [5552]}]}", "[].", "", true},
+		{"{rabbitmq_mqtt, [{tcp_listeners, []}]}", "[].", "", false},
+		{mqtt, "[rabbitmq_mqtt].", "rabbitmq_mqtt", false},
+		{mqtt, "[rabbitmq_web_mqtt].", "rabbitmq_mqtt rabbitmq_web_mqtt", false},
+		{mqtt, "", "rabbitmq_mqtt", false},
+	} {
+		m := withAdvanced("[" + c.section + "].")
+		if c.list != "" {
+			m.files["/etc/rabbitmq/enabled_plugins"] = c.list
+		}
+		s, err := m.load("--name", "n")
+		if err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		enabled, warnings := strings.Join(s.Node.Protocols.Configured(), " "), strings.Join(s.Warnings, "\n")
+		if enabled != c.enabled || strings.Contains(warnings, "opens no port") != c.warns {
+			t.Errorf("%+v enables %q, and warns %q", c, enabled, warnings)
+		}
+	}
+}

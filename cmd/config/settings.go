@@ -57,6 +57,7 @@ type Settings struct {
 	passwordRegexp     string // validated only if the regexp validator is selected
 
 	pluginNames  []string       // all names in enabled_plugins, including built-in and unsupported plugins
+	pluginsLost  bool           // there is a list of plugins, but it cannot be read
 	pluginErrors error          // problems in enabled_plugins that do not stop the server
 	clientID     auth.CertLogin // the certificate field that an MQTT client ID must match
 

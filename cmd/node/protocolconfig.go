@@ -25,6 +25,8 @@ type Protocols struct {
 	// Plugins lists the plugins to enable on their default ports. A protocol that is not listed is still enabled if it has a listener
 	// address, but it then listens only on that address.
 	Plugins []string
+	// Dormant lists the listeners, by flag name, whose addresses do not enable their plugin. They open once it is enabled by name.
+	Dormant []string
 
 	STOMP, MQTT       Listeners
 	WebSTOMP, WebMQTT WebListeners
@@ -105,9 +107,9 @@ func (p *Protocols) enablingFlags() map[string]string {
 	}
 	for _, t := range p.transports() {
 		switch {
-		case t.Listen != "" && t.Listen != Nowhere:
+		case t.Listen != "" && t.Listen != Nowhere && !slices.Contains(p.Dormant, t.flag+"-listen"):
 			flags[t.plugin] = t.flag + "-listen"
-		case t.TLSListen != "":
+		case t.TLSListen != "" && !slices.Contains(p.Dormant, t.flag+"-tls-listen"):
 			flags[t.plugin] = t.flag + "-tls-listen"
 		}
 	}
@@ -175,6 +177,11 @@ func (c *Config) protocolPorts() (ports []protocolPort) {
 		}
 		if t.TLSListen != "" {
 			ports = append(ports, protocolPort{secure, t.flag + "-tls-listen", t})
+		}
+	}
+	for i := range ports {
+		if slices.Contains(c.Protocols.Dormant, ports[i].flag) { // its plugin may be running for another listener
+			ports[i].When = runner.IfNamed
 		}
 	}
 	return ports
