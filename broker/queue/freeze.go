@@ -62,7 +62,7 @@ func (s *State) applyFreeze(c Freeze) Result {
 	// A group that was not frozen holds no copies, although its queues can have the IDs of the old primary's. A later copy replaces the
 	// queues that a missed promotion concerned.
 	if before.Frozen && c.ForcedEpoch > max(before.Epoch, c.CopyEpoch) {
-		s.promote()
+		s.promote(before.Damaged)
 	}
 	if !c.Frozen && s.level >= level.Sixth { // also if the group has missed the freeze
 		s.noteExcess()

@@ -146,6 +146,27 @@ func TestForcedThawRenumbersOnceAndRemembersThePosition(t *testing.T) {
 	}
 }
 
+func TestAQueueThatHasLostCopiedMessagesClaimsNone(t *testing.T) {
+	promotion := Freeze{Epoch: 2, ForcedEpoch: 2}
+	corrupt := Settle{Queue: 1, Kind: Corrupt, Ranges: []Range{{First: 1, Last: 1}}, Bytes: UnknownBytes}
+	for name, commands := range map[string][]Command{
+		"a forced recovery":        {Renew{Queue: 1, Life: 1}, promotion},
+		"corruption":               {corrupt, promotion},
+		"corruption after opening": {promotion, corrupt},
+	} {
+		for _, l := range []uint64{level.Sixth, level.Seventh} {
+			f := newFreezer(t, 2)
+			f.do(Level{Level: l}, Freeze{Epoch: 1, Frozen: true})
+			for _, c := range commands {
+				f.do(c)
+			}
+			if p, ok := f.state.Queue(1).PromotedPosition(); !ok || (p.Next == 0) != (l == level.Seventh) {
+				t.Errorf("%s at level %d: position %+v, %v", name, l, p, ok)
+			}
+		}
+	}
+}
+
 func TestQueuesCreatedAfterAPromotionClaimNoCopiedMessages(t *testing.T) {
 	f := newFreezer(t, 2) // a new group, which gets messages before its first Freeze
 	f.do(Freeze{Epoch: 2, ForcedEpoch: 2})

@@ -94,6 +94,7 @@ func (s *State) applyRecordingLosses(m moment, commands ...Command) Result {
 	if result.Count == 0 {
 		return result
 	}
+	s.voidPromoted(q)
 	if q.settings.Stream {
 		l.retainedFrom = first
 	}

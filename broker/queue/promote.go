@@ -3,6 +3,7 @@ package queue
 import (
 	"encoding/binary"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -10,7 +11,8 @@ import (
 type promotedPosition struct{ next, scheduled, deadLetter uint64 }
 
 // PromotedPosition returns the numbers that the queue had at the latest forced promotion. Messages with higher numbers in the old primary
-// were never copied. It returns false if the queue is newer, or if the group has become a copy again.
+// were never copied. It returns false if the queue is newer, or if the group has become a copy again. From level 7, the position is zero if
+// the queue may have lost copied messages, because the old primary then has their last copy.
 func (q *Queue) PromotedPosition() (Position, bool) {
 	if q.promoted == nil {
 		return Position{}, false
@@ -21,7 +23,7 @@ func (q *Queue) PromotedPosition() (Position, bool) {
 // promote applies a forced promotion in O(queues). The old primary may have delivered any message, and may have used the numbers that
 // come next. If the group thaws late, it may have a queue that was created after the promotion. That queue has refused all messages, so
 // its position says that nothing was copied.
-func (s *State) promote() {
+func (s *State) promote(damaged bool) {
 	s.promoted = true
 	clear(s.claims) // the stamp of a stale claim could make a queue drop the message
 	for _, id := range s.ids() {
@@ -33,10 +35,20 @@ func (s *State) promote() {
 			if q.schedule != nil {
 				q.promoted.scheduled = q.schedule.last
 			}
+			if damaged {
+				s.voidPromoted(q)
+			}
 			q.mark = max(q.mark, q.next-1)
 			q.moveToEpoch(q.nextEpoch())
 			return 0
 		})
+	}
+}
+
+// voidPromoted withdraws the claim that a queue has received any message of the old primary.
+func (s *State) voidPromoted(q *Queue) {
+	if q.promoted != nil && s.level >= level.Seventh {
+		q.promoted = new(promotedPosition)
 	}
 }
 

@@ -85,7 +85,9 @@ func (b *builder) anyMoved(ids []queue.ID) (yes bool) {
 // positionsHandler returns the handler of standby.CallPositions.
 func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Context, io.Reader, standby.Response) error {
 	m := b.cluster.Meta
-	return unreplicated.Server{Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves}.Serve
+	return unreplicated.Server{
+		Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves, Defined: b.isDefined,
+	}.Serve
 }
 
 // endedMoves returns the number of ended moves of each queue that has any, after a read barrier.

@@ -52,6 +52,34 @@ func TestAForcedRecoveryOfAQueueGroupStopsTheStandby(t *testing.T) {
 	})
 }
 
+func TestAFailbackToAStandbyThatWasRecoveredByForceLosesNothing(t *testing.T) {
+	t.Parallel()
+	withRegions(t, 3, func(p pairTest) {
+		s := p.east.client()
+		s.fillQueue("orders", nil, "1", "2")
+		p.follow()
+		p.west.Machines[1].Crash()
+		p.west.Machines[2].Crash()
+		s.fillQueue("orders", nil, "3", "4")
+		time.Sleep(30 * time.Second)
+		survivor := p.west.Machines[0]
+		process := survivor.running()
+		process.exitExpected.Store(true)
+		p.check(survivor.Node().StandAlone(p.Context()))
+		<-process.ended
+		time.Sleep(time.Second)
+		survivor.Start()
+		p.west.site.Nodes = p.west.site.Nodes[:1]
+		time.Sleep(30 * time.Second)
+		p.expectStopped("Keep using the primary")
+
+		p.promote()
+		p.check(p.east.site.AwaitRole(p.Context(), "fenced"))
+		p.requestFailback(p.east, standby.FailbackRequest{})
+		p.expectQueue(p.west, "orders", "1 2 1 2 3 4")
+	})
+}
+
 func TestAPrimaryIsFencedAfterAForcedRecoveryOfItsMetaGroup(t *testing.T) {
 	t.Parallel()
 	withRegions(t, 1, func(p pairTest) {

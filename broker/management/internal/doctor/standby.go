@@ -37,9 +37,7 @@ func explainStandby(f *Finding) {
 		remedy = "If this lasts, run warrenctl switchover --abort on the standby. " +
 			"If the standby is lost or cut off, run warrenctl promote --force on the fenced cluster."
 	case "stopped":
-		remedy = "warrenctl standby_status shows the reason. " +
-			"To keep the messages of both clusters, run warrenctl promote --force on the standby, and then failback on the other cluster. " +
-			"To discard the standby's data instead, repeat its follow command with --overwrite."
+		remedy = "The remedy depends on which cluster has lost data. Run warrenctl standby_status, which names both the cause and the remedy."
 	case "fenced":
 		evidence = "It refuses clients, and may hold messages that the new primary lacks."
 		remedy = "Run warrenctl failback here. It brings those messages to the new primary, and makes this cluster the standby."

@@ -121,12 +121,25 @@ func (c *copier) readEnd(f round.Frame) (complete bool, err error) {
 	}
 	c.ended = true
 	switch {
+	case end.Diverged && len(c.progress.History) > 0 && c.wasRecovered():
+		// The primary has all of its history. A group that lost all replicas has started empty, and so does not know of its loss.
+		return false, stopError{ownLoss{fmt.Errorf("the standby was recovered by force: %s", end.Error)}}
 	case end.Diverged:
 		return false, stopError{errors.New(end.Error)}
 	case end.Error != "":
 		return false, fmt.Errorf("the primary could not complete a round: %s", end.Error)
 	}
 	return end.Complete, nil
+}
+
+// wasRecovered reports whether a queue group of the standby has ever been recovered by force.
+func (c *copier) wasRecovered() bool {
+	for _, epoch := range c.cfg.RecoveryEpochs() {
+		if epoch > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // definitionCopy remembers which definitions the standby has.

@@ -215,8 +215,8 @@ func (c *copier) fail(ctx context.Context, err error) {
 		return
 	}
 	_, stopped := errors.AsType[stopError](err)
-	if !stopped && errors.Is(err, round.ErrDiverged) {
-		err, stopped = stopError{err}, true
+	if !stopped && errors.Is(err, round.ErrDiverged) { // the standby cannot apply what the primary has
+		err, stopped = stopError{ownLoss{err}}, true
 	}
 	next := c.progress
 	next.Error, next.Stopped, next.BytesLeft = fmt.Sprintf("%.1024s", err), stopped, nil

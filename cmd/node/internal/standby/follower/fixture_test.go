@@ -40,6 +40,7 @@ type world struct {
 	deadLettering []queue.ID
 	slowAdditions bool
 	damaged       bool
+	recoveries    uint64 // of the standby's group 1
 	cut           bool
 
 	backlog                                  map[queue.ID]int // the passes that a queue's additions take beyond the first
@@ -100,12 +101,13 @@ func (w *world) newFollower(s *source.Source) *follower.Follower {
 	}
 	return follower.New(follower.Config{
 		Store: w.standby, Caller: caller{w, s}, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}},
-		NewWriter:      func(pair.State) round.Writer { return &writer{w: w} },
-		BeginRound:     func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
-		View:           func(read func(*topology.Topology)) { read(defined) },
-		RecoveryEpochs: func() map[uint64]uint64 { return map[uint64]uint64{1: 0, 2: 0} }, MetaRecoveryEpoch: func() uint64 { return 0 },
-		DiskShortage: func() (n uint64) { w.set(func() { n = w.shortage }); return n },
-		Level:        func() (n uint64) { w.set(func() { n = w.standbyLevel }); return n }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+		NewWriter:         func(pair.State) round.Writer { return &writer{w: w} },
+		BeginRound:        func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
+		View:              func(read func(*topology.Topology)) { read(defined) },
+		RecoveryEpochs:    func() (m map[uint64]uint64) { w.set(func() { m = map[uint64]uint64{1: w.recoveries, 2: 0} }); return m },
+		MetaRecoveryEpoch: func() uint64 { return 0 },
+		DiskShortage:      func() (n uint64) { w.set(func() { n = w.shortage }); return n },
+		Level:             func() (n uint64) { w.set(func() { n = w.standbyLevel }); return n }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 

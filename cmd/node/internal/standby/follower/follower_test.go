@@ -111,6 +111,26 @@ func TestLostDataStopsTheCopy(t *testing.T) {
 	}
 }
 
+func TestOnlyALossOfThePrimaryIsAnsweredWithAPromotion(t *testing.T) {
+	for name, lose := range map[string]func(*world){
+		"primary":       func(w *world) { w.primaryEpochs[2]++ },
+		"standby":       func(w *world) { w.damaged = true },
+		"standby queue": func(w *world) { w.failures["remove"] = round.ErrDiverged },
+		"standby group": func(w *world) { w.recoveries, w.failures["send additions"] = 1, round.ErrDiverged },
+	} {
+		run(t, func(w *world) {
+			w.set(func() { w.primaryLevel, w.standbyLevel = 6, 6 })
+			w.sleep(time.Second)
+			w.set(func() { lose(w) })
+			w.sleep(time.Minute)
+			w.expectBoth(standby.Stopped, "--overwrite")
+			if advice := w.primary.Get().Progress.Error; strings.Contains(advice, "promote") != (name == "primary") {
+				t.Errorf("after a loss of the %s: %s", name, advice)
+			}
+		})
+	}
+}
+
 func TestAStandbyAtALowerLevelWaitsForItsUpgrade(t *testing.T) {
 	run(t, func(w *world) {
 		w.set(func() { w.primaryLevel++ })

@@ -52,7 +52,7 @@ func (o *ownQueues) refresh(ctx context.Context) error {
 	for i, status := range statuses {
 		o.stored.add(&status)
 		if status.Damaged {
-			return stopError{fmt.Errorf("queue group %d of the standby has lost messages through corruption or a forced recovery", groups[i])}
+			return stopError{ownLoss{fmt.Errorf("queue group %d of the standby has lost messages through corruption or a forced recovery", groups[i])}}
 		}
 		o.read[groups[i]] = status.Index
 		for _, p := range status.Positions {

@@ -41,6 +41,23 @@ func (c *Copied) LimitIfDiverged(ctx context.Context, leaders round.Groups, grou
 	if diverged || err != nil {
 		return c.LimitToSharedHistory(ctx, leaders.PositionsAt, groups)
 	}
+	return c.dropPositionsAhead(ctx, leaders, groups)
+}
+
+// dropPositionsAhead drops the positions beyond the end of their queues. Copying cannot have led there, so they prove nothing. Below
+// level 7, a forced recovery of the standby leaves such positions.
+func (c *Copied) dropPositionsAhead(ctx context.Context, leaders round.Groups, groups []uint64) error {
+	for _, group := range groups {
+		status, err := leaders.Status(ctx, group, 0)
+		if err != nil {
+			return fmt.Errorf("compare queue group %d with the new primary's copy: %w", group, err)
+		}
+		for _, own := range status.Positions {
+			if c.Positions[own.Queue].Next > own.Next {
+				c.drop(own.Queue)
+			}
+		}
+	}
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
@@ -31,6 +32,20 @@ func (g *electingGroups) Start(_ context.Context, group, _ uint64) (round.Captur
 func (g *electingGroups) PositionsAt(context.Context, uint64, lineage.Point) ([]round.QueuePosition, error) {
 	g.limited = true
 	return nil, nil
+}
+
+func (g *electingGroups) Status(context.Context, uint64, uint64) (round.GroupStatus, error) {
+	end := queue.Position{Next: 31}
+	return round.GroupStatus{Positions: []round.QueuePosition{{Queue: 1, Position: end}, {Queue: 2, Position: end}}}, nil
+}
+
+func TestAPositionBeyondTheEndOfItsQueueIsDropped(t *testing.T) {
+	copied := Copied{Positions: map[queue.ID]queue.Position{1: {Next: 31}, 2: {Next: 1<<44 | 11}}}
+	before := copied.Origin(nil)
+	err := copied.LimitIfDiverged(t.Context(), &electingGroups{}, []uint64{2}, []uint64{2}, false)
+	if err != nil || len(copied.Positions) != 1 || copied.Positions[1].Next != 31 || copied.Origin(nil) == before {
+		t.Errorf("got %+v, %v; want only the position of queue 1, and another backup ID", copied.Positions, err)
+	}
 }
 
 func TestAGroupThatDoesNotRespondNeverDuplicatesAMovedQueue(t *testing.T) {

@@ -84,6 +84,8 @@ type Server struct {
 	RecoveryEpochs func() map[uint64]uint64
 	// Moves returns the number of ended moves of each queue that has any, after a read barrier.
 	Moves func(context.Context) (map[queue.ID]uint64, error)
+	// Defined reports whether a queue is in this node's definitions.
+	Defined func(queue.ID) bool
 }
 
 // Serve handles one call, as standby.Link describes.
@@ -142,7 +144,8 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 		return nil, pair.Promotion{}, err
 	}
 	for _, q := range found {
-		if id := int64(q.Queue) - shift; id > 0 { // a lower ID belongs to a queue from before the copy
+		// A lower ID belongs to a queue from before the copy. A group can have an undefined queue if the meta group has gone back in time.
+		if id := int64(q.Queue) - shift; id > 0 && s.Defined(q.Queue) {
 			positions = append(positions, position{queue.ID(id), q.Next, q.Scheduled, q.DeadLetter})
 		}
 	}
@@ -178,15 +181,21 @@ func (s Server) promotedPositions(ctx context.Context) ([]round.QueuePosition, e
 
 // Copied describes what the standby had received.
 type Copied struct {
-	Positions     map[queue.ID]queue.Position // by the fenced cluster's IDs; a queue that is missing was not copied, or was deleted since
+	Positions     map[queue.ID]queue.Position // by the fenced cluster's IDs; a missing queue was not copied, or has lost messages or was deleted
 	RecoveryPoint time.Time                   // zero if the new primary has no positions
 	Fenced        pair.State                  // the state of the fenced cluster when it asked
 	// NothingToSave is set if the cluster was fenced as a standby, and its primary has confirmed that it has lost nothing of that copy.
 	NothingToSave bool
 
 	history  map[uint64]lineage.Point     // see pair.Promotion
-	lowered  uint64                       // the sum of the positions that LimitToSharedHistory has lowered
+	lowered  uint64                       // the sum of the lowered positions, plus 1 for each dropped one
 	overlaps map[queue.ID]standby.Overlap // of the queues with such a position
+}
+
+// drop distrusts a position, so that the whole queue is saved.
+func (c *Copied) drop(id queue.ID) {
+	delete(c.Positions, id)
+	c.lowered++
 }
 
 // Ask returns the positions that the new primary reports for the given queues of this fenced cluster. It serves both backup --unreplicated
@@ -247,8 +256,16 @@ func decode(r io.Reader, queues []queue.ID) (Copied, error) {
 		if err := binary.Read(r, binary.LittleEndian, &p); err != nil {
 			return Copied{}, fmt.Errorf("read the response: %w", err)
 		}
+		if other, twice := copied.Positions[p.Queue]; twice { // only one group serves the queue, and it may have the shorter copy
+			p.Next, p.Scheduled, p.DeadLetter = min(p.Next, other.Next), min(p.Scheduled, other.Scheduled), min(p.DeadLetter, other.DeadLetter)
+		}
 		if wanted[p.Queue] {
 			copied.Positions[p.Queue] = queue.Position{Next: p.Next, Scheduled: p.Scheduled, DeadLetter: p.DeadLetter}
+		}
+	}
+	for id, p := range copied.Positions {
+		if p.Next == 0 { // see queue.Queue.PromotedPosition
+			copied.drop(id)
 		}
 	}
 	if withHistory {

@@ -36,6 +36,8 @@ type world struct {
 	pendingMoves    int    // each hides queue 11 from one reading of the positions
 
 	// The state of the primary.
+	more      []round.QueuePosition // in every group
+	undefined queue.ID
 	epochs    map[uint64]uint64
 	metaEpoch uint64
 	last      map[uint64]uint64 // the last index of each group
@@ -56,16 +58,17 @@ func (w *world) PromotedPositions(_ context.Context, group uint64) ([]round.Queu
 		w.moves, w.pendingMoves = w.moves+1, w.pendingMoves-1
 		return nil, nil
 	}
-	return []round.QueuePosition{
+	return append([]round.QueuePosition{
 		{Queue: queue.ID(group), Position: queue.Position{Next: 99}},
 		{Queue: queue.ID(10 + group), Position: queue.Position{Next: group, Scheduled: 7, DeadLetter: 8}},
-	}, w.groupErr
+	}, w.more...), w.groupErr
 }
 
 func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte) (io.ReadCloser, error) {
 	var out response
 	server := Server{Store: &w.primary, Groups: w, Meta: w, RecoveryEpochs: func() map[uint64]uint64 { return maps.Clone(w.epochs) }}
 	server.Moves = func(context.Context) (map[queue.ID]uint64, error) { return map[queue.ID]uint64{11: w.moves}, nil }
+	server.Defined = func(id queue.ID) bool { return id != w.undefined }
 	if err := server.Serve(ctx, bytes.NewReader(request), &out); err != nil {
 		return nil, err
 	}
@@ -81,6 +84,15 @@ func TestPositionsHaveTheFencedClustersIDs(t *testing.T) {
 	}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestOnlyPositionsThatTheNewPrimaryCanVouchForCount(t *testing.T) {
+	w := newWorld()
+	w.undefined, w.more = 12, []round.QueuePosition{{Queue: 11}, {Queue: 13, Position: queue.Position{Next: 9, Scheduled: 2, DeadLetter: 9}}}
+	got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1, 2, 3})
+	if want := (map[queue.ID]queue.Position{3: {Next: 3, Scheduled: 2, DeadLetter: 8}}); err != nil || !reflect.DeepEqual(got.Positions, want) {
+		t.Errorf("got %+v, %v; want %+v", got.Positions, err, want)
 	}
 }
 
