@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 const (
@@ -32,10 +33,11 @@ const (
 //
 // AMQP cannot list bindings, so a link cannot find stale bindings. Instead, each attempt builds a new internal exchange and then
 // deletes the old exchange. The exchange names alternate between the suffixes " A" and " B". The worker's checkpoint holds
-// the suffix of the fully bound exchange.
+// the suffix of the fully bound exchange, or "-" if there is none yet.
 type exchangeLink struct {
 	*endpoints
 	view      func(func(*topology.Topology))
+	reverts   *revert.Record
 	queue     string
 	suffix    string
 	bindings  bindingCopier
@@ -48,7 +50,7 @@ func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handl
 		return err
 	}
 	defer e.close()
-	x := &exchangeLink{endpoints: e, view: p.cfg.View, queue: upstreamQueueName(l, e.upstreamVHost, e.localCluster)}
+	x := &exchangeLink{endpoints: e, view: p.cfg.View, reverts: p.cfg.Reverts, queue: upstreamQueueName(l, e.upstreamVHost, e.localCluster)}
 	if n := len(x.internal("A")); n > maxNameBytes {
 		return fmt.Errorf("the name of the link's upstream exchange would have %d bytes, and the limit is %d; "+
 			"use a shorter exchange, vhost or cluster name", n, maxNameBytes)
@@ -128,7 +130,7 @@ func (x *exchangeLink) setUp(ctx context.Context) error {
 	if err := x.declareQueue(ctx); err != nil {
 		return err
 	}
-	previous, err := x.previousSuffix(ctx)
+	previous, exists, err := x.previousSuffix(ctx)
 	if err != nil {
 		return err
 	}
@@ -138,9 +140,9 @@ func (x *exchangeLink) setUp(ctx context.Context) error {
 		upstreamCluster: x.upstreamCluster, upstreamVHost: x.upstreamVHost,
 	}
 	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return x.keepOnly(ctx, previous) },
+		func(ctx context.Context) error { return x.keepOnly(ctx, previous, exists) },
 		x.declareInternalExchange, x.declareUpstreamExchange, x.bindQueue, x.copyBindings,
-		func(ctx context.Context) error { return x.keepOnly(ctx, x.suffix) },
+		func(ctx context.Context) error { return x.keepOnly(ctx, x.suffix, true) },
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -159,23 +161,40 @@ func otherSuffix(suffix string) string {
 // previousSuffix returns the name suffix (A or B) of the internal exchange to keep while setUp builds a new one. This is normally the
 // suffix in the checkpoint. If no exchange has that suffix, it returns the other one: after a migration from RabbitMQ, the working exchange
 // may have either suffix.
-func (x *exchangeLink) previousSuffix(ctx context.Context) (string, error) {
-	suffix := "B"
-	if string(x.handle.Checkpoint()) == "A" {
+func (x *exchangeLink) previousSuffix(ctx context.Context) (suffix string, exists bool, err error) {
+	saved := string(x.handle.Checkpoint())
+	if suffix = "B"; saved == "A" {
 		suffix = "A"
 	}
-	switch err := x.call(ctx, &wire.ExchangeDeclare{Exchange: x.internal(suffix), Passive: true}); {
-	case amqpclient.HasCode(err, wire.NotFound):
-		return otherSuffix(suffix), nil
-	case err != nil:
-		return "", fmt.Errorf("cannot look up upstream exchange %q: %w", x.internal(suffix), err)
+	if exists, err = x.exists(ctx, suffix); exists || err != nil {
+		return suffix, exists, err
 	}
-	return suffix, nil
+	if exists, err = x.exists(ctx, otherSuffix(suffix)); exists && saved == suffix { // the link had deleted that exchange
+		x.reverts.Note(revert.Event{
+			Cause: "federation_went_back", VHost: x.link.VHost,
+			What: fmt.Sprintf("the upstream of the federated exchange %q in vhost %q had the bindings of another moment than this cluster "+
+				"had recorded, so the link copies them again", x.link.Name, x.link.VHost),
+			Loss: "messages that were published upstream while a binding was missing there",
+		})
+	}
+	return otherSuffix(suffix), exists, err
+}
+
+func (x *exchangeLink) exists(ctx context.Context, suffix string) (bool, error) {
+	err := x.call(ctx, &wire.ExchangeDeclare{Exchange: x.internal(suffix), Passive: true})
+	if err != nil && !amqpclient.HasCode(err, wire.NotFound) {
+		return false, fmt.Errorf("cannot look up upstream exchange %q: %w", x.internal(suffix), err)
+	}
+	return err == nil, nil
 }
 
 // keepOnly saves suffix in the checkpoint and deletes the other internal exchange. It fails if another node has taken over the link.
-func (x *exchangeLink) keepOnly(ctx context.Context, suffix string) error {
-	if err := x.handle.Save(ctx, []byte(suffix)); err != nil {
+func (x *exchangeLink) keepOnly(ctx context.Context, suffix string, exists bool) error {
+	checkpoint := suffix
+	if !exists {
+		checkpoint = "-"
+	}
+	if err := x.handle.Save(ctx, []byte(checkpoint)); err != nil {
 		return fmt.Errorf("cannot save the link's state: %w", err)
 	}
 	other := x.internal(otherSuffix(suffix))

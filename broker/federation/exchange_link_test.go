@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 const linkQueue = "federation: x -> down"
@@ -113,6 +115,36 @@ func TestUpstreamBindingsAreAddedInOrderAndReferenceCounted(t *testing.T) {
 		f.wantRoutes("A:m")
 		if x := f.up.Exchange("/", "x"); x.Type != topology.Topic || !x.Durable || f.up.Exchange("/", linkQueue+" B") != nil {
 			t.Errorf("the upstream has the exchanges %+v", f.up.Exchanges("/"))
+		}
+		f.stop(worker.ErrShutdown)
+	})
+}
+
+func TestAnUpstreamThatHasGoneBackIsReportedAndGetsAllBindings(t *testing.T) {
+	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
+		reverts := revert.NewRecord(slog.New(slog.DiscardHandler))
+		f.provider.cfg.Reverts = reverts
+		f.change(bind("a"))
+		f.up.intercept = func(m wire.Method) error {
+			if _, binds := m.(*wire.QueueBind); binds {
+				return io.EOF
+			}
+			return nil
+		}
+		f.start()
+		f.stop(worker.ErrShutdown)
+		f.up.intercept = nil
+		f.start()
+		f.stop(worker.ErrShutdown)
+		if events := reverts.Events(); len(events) > 0 {
+			t.Fatalf("an interrupted first start is reported: %+v", events)
+		}
+		f.checkpoint = []byte(otherSuffix(string(f.checkpoint))) // the upstream has forgotten one more start
+		f.change(bind("b"))
+		f.start()
+		f.wantRoutes("B:a B:b")
+		if events := reverts.Events(); len(events) != 1 {
+			t.Errorf("got %+v, want one event", events)
 		}
 		f.stop(worker.ErrShutdown)
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // Config holds the dependencies of federation links.
@@ -29,6 +30,8 @@ type Config struct {
 	ClusterName string
 	// AwaitDemand asks a queue's leader whether the queue wants messages (see leader.Engine.AwaitDemand). It returns false on error.
 	AwaitDemand func(ctx context.Context, id queue.ID, known bool) (bool, error)
+	// Reverts is for Warren's own use, and may be nil.
+	Reverts *revert.Record
 }
 
 // Provider lists and runs federation links. It implements worker.Provider.

@@ -47,6 +47,9 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 	if c.Position.Source != d.sourceFingerprint() {
 		c.Position = position{}
 	}
+	if c.Position.Protocol != "" && c.Position.Protocol != d.source.protocol {
+		c.Position.Digest = 0
+	}
 	// Editing the shovel normally resets its count of remaining messages. Keep the count for a stream with src-delete-after=queue-length.
 	// Forwarded messages stay in a stream, so measuring its length again would count them a second time.
 	continuesStream := c.QueueLength && d.deleteAfter == queueLength && c.Position.State == atOffset
@@ -87,7 +90,7 @@ func MoveCheckpoint(p topology.Parameter, stored []byte, from, to uint64, stream
 	if err != nil || (c.Remaining == nil && c.Position == (position{})) {
 		return nil, err
 	}
-	c.Revision = 0
+	c.Revision, c.Position.Seen = 0, 0 // the other cluster has its own clock
 	if c.Remaining != nil {
 		c.Revision = to
 	}

@@ -12,13 +12,14 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/internal/origin"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
-// rereadTimeout limits the wait when a resuming shovel rereads its last forwarded message to verify the stream. If nothing arrives, the
-// shovel assumes that the stream was replaced by a shorter one, and starts from the beginning.
+// rereadTimeout limits the wait for the last forwarded message, if the source does not report where its stream ends. If nothing arrives,
+// the shovel assumes that the stream has become shorter, and starts from the beginning.
 const rereadTimeout = 30 * time.Second
 
-var errStreamReplaced = errors.New("the stream is not the one that the shovel read before; it will be read from its beginning")
+var errStreamReplaced = errors.New("the stream no longer has the messages that the shovel has read; it will be read from its beginning")
 
 // subscription is a consumer on the source, plus the queue details that the source broker reported.
 type subscription struct {
@@ -37,8 +38,12 @@ type cursor struct {
 	now func() time.Time // returns cluster time, because another node may resume from a saved timestamp
 
 	subscribe  subscribe
-	configured any // the configured x-stream-offset, needed to resume from a saved start time; nil if no position was saved
+	configured any  // the configured x-stream-offset, needed to resume from a saved start time; nil if no position was saved
+	fixedStart bool // the configured x-stream-offset is a number, which the stream may not have reached
+	filtered   bool
+	protocol   string
 	logger     *slog.Logger
+	wentBack   func(next int64) // reports that the stream has other messages below the saved offset
 
 	// Set by open.
 	subscription
@@ -53,7 +58,8 @@ type cursor struct {
 // mark is a position in the source stream, together with the number of messages that this connection received before it.
 type mark struct {
 	position
-	passed int64
+	passed  int64
+	repeats bool // the position was reset to the beginning of the stream, so messages will be forwarded again
 }
 
 type markedDelivery struct {
@@ -62,8 +68,9 @@ type markedDelivery struct {
 }
 
 // newCursor returns a cursor at the saved position. If that position is zero, the cursor begins at the configured start.
-func newCursor(d *Definition, saved position, now func() time.Time, logger *slog.Logger) *cursor {
-	c := &cursor{head: mark{position: saved}, now: now, logger: logger}
+func newCursor(d *Definition, saved position, now func() time.Time, logger *slog.Logger, wentBack func(next int64)) *cursor {
+	c := &cursor{head: mark{position: saved}, now: now, logger: logger, wentBack: wentBack, filtered: d.filters(), protocol: d.source.protocol}
+	_, c.fixedStart = topology.Integer(d.configuredStart())
 	if saved.Source != "" {
 		c.configured = d.configuredStart()
 	} else if !d.hasTemporaryQueue() {
@@ -87,6 +94,9 @@ func (c *cursor) tracks() bool { return c.safe().Source != "" && (c.isStream || 
 
 // open subscribes to the source at the cursor's position. It is a forward.OpenSource. No other method may run concurrently.
 func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.Source, err error) {
+	if err := c.probe(ctx); err != nil {
+		return nil, err
+	}
 	at := &c.head.position
 	start := at.start(c.configured, c.now())
 	c.noAck = noAck
@@ -106,7 +116,10 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
 	case c.reported && !at.rereads():
-		*at = position{Source: at.Source, State: atOffset, Stream: c.origin.Stream, Next: c.origin.Offset, Digest: at.Digest}
+		if at.State == atTime && !c.fixedStart {
+			at.Seen = c.now().UnixMilli()
+		}
+		*at = position{Source: at.Source, State: atOffset, Stream: c.origin.Stream, Next: c.origin.Offset, Seen: at.Seen}
 		return c, nil
 	default:
 		return c, nil
@@ -117,12 +130,34 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 	return c.open(ctx, prefetch, noAck)
 }
 
+// probe asks a Warren source for the offset of the first message that is newer than the position. If that offset is below the position,
+// the source has gone back in time. Unlike the digest, this also works with filters, with identical messages, and before the first message.
+func (c *cursor) probe(ctx context.Context) error {
+	at := c.head.position
+	if at.Stream == "" || (at.Seen == 0 && at.Digest == 0) {
+		return nil
+	}
+	newer, err := c.subscribe(ctx, at.afterSeen(c.now()), 1, false)
+	if amqpclient.IsNotAStream(err) {
+		return nil
+	}
+	if err == nil {
+		err = newer.Close(ctx)
+	}
+	if err == nil && newer.origin.Stream == at.Stream && newer.origin.Offset < at.Next {
+		c.wentBack(at.Next)
+		return c.rewind()
+	}
+	return err
+}
+
 func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 	receive := c.Source.Receive
 	if !c.checked {
 		c.checked, receive = true, c.receiveFirst
 	}
 	messages, err := receive(ctx)
+	seen := c.now().UnixMilli()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range messages {
@@ -131,7 +166,9 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 		}
 		c.head.passed++
 		if offset, digest, ok := locate(&messages[i]); ok {
-			c.head.position = position{Source: c.head.Source, State: atOffset, Stream: c.origin.Stream, Next: offset + 1, Digest: digest}
+			c.head.position = position{
+				Source: c.head.Source, State: atOffset, Stream: c.origin.Stream, Next: offset + 1, Digest: digest, Protocol: c.protocol, Seen: seen,
+			}
 		} else if !c.isStream {
 			c.head.position = position{Source: c.head.Source, State: inQueue}
 		}
@@ -142,7 +179,8 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 // receiveFirst receives the first messages after subscribing, and checks that the stream continues at the saved position.
 func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 	at, waiting := c.safe(), ctx
-	if at.rereads() {
+	unprobed := at.rereads() && at.Stream == ""
+	if unprobed {
 		var cancel context.CancelFunc
 		waiting, cancel = context.WithTimeout(ctx, rereadTimeout)
 		defer cancel()
@@ -150,16 +188,21 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 	messages, err := c.Source.Receive(waiting)
 	if len(messages) == 0 {
 		if waiting.Err() != nil && ctx.Err() == nil {
+			c.wentBack(at.Next)
 			err = c.rewind()
 		}
 		return nil, err
 	}
 	switch offset, digest, ok := locate(&messages[0]); {
-	case !ok || at.Next == 0 || offset == at.Next:
+	case !ok || at.Next == 0:
+	case offset >= at.Next && unprobed && c.filtered: // the filter may be hiding another message at the last forwarded offset
+		return nil, c.rewind()
+	case offset == at.Next:
 	case offset > at.Next:
 		c.logger.Warn("shovel continues at a later stream offset than it saved; unless a filter skipped the messages in between, retention has removed them",
 			"saved_offset", at.Next, "offset", offset)
 	case offset != at.Next-1 || digest != at.Digest:
+		c.wentBack(at.Next)
 		return nil, c.rewind()
 	case c.isStream: // skip the message that was reread for verification; in an ordinary queue it could be a new, identical message
 		if err == nil && !c.noAck {
@@ -176,7 +219,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 func (c *cursor) rewind() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.head.position = c.head.rewound()
+	c.head.position, c.head.repeats = c.head.rewound(), true
 	return errStreamReplaced
 }
 

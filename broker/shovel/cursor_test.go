@@ -63,7 +63,7 @@ func TestReplacedStreamIsDetectedByCheckingTheLastForwardedMessage(t *testing.T)
 			{why: "a shorter stream", stream: "k", err: errStreamReplaced},
 			{why: "from its beginning", stream: "k", want: "k"},
 		} {
-			c := newCursor(definitionWith(t, "src-queue", "log"), at, time.Now, slog.New(slog.DiscardHandler))
+			c := newCursor(definitionWith(t, "src-queue", "log"), at, time.Now, slog.New(slog.DiscardHandler), func(int64) {})
 			c.subscribe = func(_ context.Context, start any, _ int, _ bool) (subscription, error) {
 				offset, given := start.(int64)
 				return subscription{Source: &letterStream{letters: step.stream, next: offset}, isStream: given}, nil

@@ -19,6 +19,8 @@ const (
 	streamOffset = "x-stream-offset"
 	// sinceMargin widens a request such as "the last 30s" of a stream, so that no messages are missed while the request is in transit.
 	sinceMargin = 5 * time.Second
+	// seenMargin allows for differences between the clocks of a cluster's nodes.
+	seenMargin = time.Second
 )
 
 // The values of position.State. They are persisted in checkpoints.
@@ -36,13 +38,26 @@ type position struct {
 	Next   int64  `json:"next,omitempty"`   // offset of the next message to forward; for state atOffset
 	Stream string `json:"stream,omitempty"` // the stream's identity, if the source reports it
 	Digest uint64 `json:"digest,omitempty"` // digest of the message before Next; 0: unknown
+	// Protocol is the source protocol, on which Digest depends. It is empty if an earlier release has saved the position.
+	Protocol string `json:"protocol,omitempty"`
+	// Seen is a time by which the stream had all messages before Next, in Unix milliseconds of the shovel's cluster time; 0: unknown.
+	Seen int64 `json:"seen,omitempty"`
 }
 
 // rewound returns a position at the start of the source stream, without the saved stream identity.
 func (p position) rewound() position { return position{Source: p.Source, State: atOffset} }
 
-// rereads reports whether the last forwarded message must be read again, to verify that the source is still the same stream.
-func (p position) rereads() bool { return p.Stream == "" && p.Digest != 0 }
+// rereads reports whether the last forwarded message must be read again. A stream's identity does not replace that check, because a source
+// that starts from an earlier copy of its disks keeps its identity, and uses its offsets again.
+func (p position) rereads() bool { return p.Digest != 0 }
+
+// afterSeen returns an x-stream-offset that selects only messages that were appended after Seen.
+func (p position) afterSeen(now time.Time) string {
+	if age := (now.Sub(time.UnixMilli(p.Seen)) - seenMargin) / time.Second; p.Seen != 0 && age > 0 {
+		return fmt.Sprintf("%ds", int64(age))
+	}
+	return "next"
+}
 
 // start returns the x-stream-offset that resumes reading at p, or nil if the configured x-stream-offset applies.
 func (p position) start(configured any, now time.Time) any {
@@ -69,6 +84,11 @@ func (d *Definition) configuredStart() any {
 		return start
 	}
 	return "next"
+}
+
+// filters reports whether the source may leave out some messages of a stream.
+func (d *Definition) filters() bool {
+	return d.consumerArguments["x-stream-filter"] != nil || d.consumerArguments["x-filter"] != nil
 }
 
 // sourceFingerprint hashes the source's vhost, queue and start offset. If the hash changes, the saved position is invalid. Host names are

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -49,9 +50,19 @@ func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &progress{attempt: a, cursor: newCursor(a.Definition, saved.Position, a.provider.now, a.handle.Logger()),
+	p := &progress{attempt: a, cursor: newCursor(a.Definition, saved.Position, a.provider.now, a.handle.Logger(), a.noteRevert),
 		remaining: *cmp.Or(saved.Remaining, &a.deleteAfter)}
 	return p, p.save(ctx, 0)
+}
+
+// noteRevert reports that the source stream has other messages below the offset next than the shovel has read.
+func (a *attempt) noteRevert(next int64) {
+	a.provider.Reverts.Note(revert.Event{
+		Cause: "shovel_source_went_back", VHost: a.key.VHost,
+		What: fmt.Sprintf("the source stream of shovel %q in vhost %q no longer had the same messages below offset %d, "+
+			"so the shovel reads it again from its beginning", a.key.Name, a.key.VHost, next),
+		Loss: "the source's messages after its snapshot, if the shovel had not forwarded them; the destination gets duplicates",
+	})
 }
 
 // measure records the AMQP 0-9-1 source queue's length for src-delete-after=queue-length, unless a checkpoint already has a count.
@@ -83,6 +94,9 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 			return nil, err
 		}
 		source, err := p.cursor.open(ctx, prefetch, noAck)
+		if errors.Is(err, errStreamReplaced) {
+			p.warnIfUnsaved(saving, p.save(saving, 0))
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +142,7 @@ func expireAfter(ctx context.Context, lifetime time.Duration, expire context.Can
 
 func (p *progress) save(ctx context.Context, acked int64) error {
 	at := p.cursor.safe()
-	if p.remaining < 0 {
+	if p.remaining < 0 || at.repeats { // repeated messages must not use up the count, so it starts over too
 		return p.saveCheckpoint(ctx, nil, at.position)
 	}
 	if p.cursor.isStream {

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // disconnectTimeout limits the wait for the source connection to close. The consumer is already closed, so giving up early loses no acks.
@@ -29,6 +30,8 @@ type Provider struct {
 	Level       func() uint64 // returns the cluster level; if nil, the highest level is assumed
 
 	Clock func() time.Time // returns the cluster time; if nil, the system clock is used
+
+	Reverts *revert.Record // is for Warren's own use, and may be nil
 }
 
 func (p *Provider) now() time.Time {

@@ -112,7 +112,7 @@ func (b *builder) serveClients(p *parts) error {
 	supervisor := b.links.Open(links.Config{
 		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local, Memory: b.memory.Budget,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
-		TLS: linkTLS, Closed: b.gate.Refusal,
+		TLS: linkTLS, Closed: b.gate.Refusal, Reverts: b.cluster.Reverts,
 	})
 	b.cluster.Meta.Pair().Watch(supervisor.Recheck)
 	p.start("shovels and federation links", supervisor.Run)

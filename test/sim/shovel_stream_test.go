@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -101,4 +102,41 @@ func TestStreamShovelWaitsForItsDestinationAndStopsAtItsMessageLimit(t *testing.
 		c.awaitState("", "")
 		c.wantQueue("dst", numbers(1, 60))
 	})
+}
+
+func TestShovelSkipsNothingOfASourceWhoseDiskGoesBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		source string
+		added  []string // after the revert
+	}{
+		"amqp091, the same body at the checkpoint": {`"src-queue":"src"`, []string{"a", "b", "5", "c"}},
+		"amqp10, shorter":                          {`"src-protocol":"amqp10","src-address":"/queues/src"`, []string{"a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSingleNodes(t, func(p pairTest) {
+				source, target, m := shovelScript{p.east.Cluster, p.T}, shovelScript{p.west.Cluster, p.T}, p.east.Machines[0]
+				source.appendToStream(1, 2)
+				snapshot := m.copyDisk()
+				source.appendToStream(3, 5)
+				target.set(c.source + `,"src-uri":"amqp://guest:guest@` + m.host + amqpPort +
+					`","src-consumer-args":{"x-stream-offset":"first"},"dest-uri":"amqp://","dest-queue":"dst"`)
+				target.awaitState("running", "")
+				target.wantQueue("dst", numbers(1, 5))
+				target.whilePaused(func() {
+					m.Kill()
+					m.replaceDisk(snapshot)
+					time.Sleep(time.Minute)
+					p.check(p.awaitWhole())
+					s := p.east.client()
+					s.PublishTo("src", c.added...)
+					s.AwaitConfirms(10 * time.Second)
+				})
+				time.Sleep(10 * time.Second)
+				target.wantQueue("dst", append(numbers(1, 2), c.added...))
+				if report := p.expectStatus(p.west, "GET", "/api/warren/stuck", nil, 200); !strings.Contains(report, "shovel_source_went_back") {
+					p.Errorf("doctor reports %s", report)
+				}
+			})
+		})
+	}
 }

@@ -13,7 +13,7 @@ func (f *Facts) reverts() (found []Finding) {
 			continue
 		}
 		for _, e := range n.Report.Reverts {
-			if e.Queue != "" && !slices.Contains(f.VHosts, e.VHost) {
+			if e.VHost != "" && !slices.Contains(f.VHosts, e.VHost) {
 				continue
 			}
 			subject := "data"

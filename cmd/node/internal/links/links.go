@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // Config holds the settings and dependencies of the links.
@@ -38,6 +39,7 @@ type Config struct {
 	Events             events.Publisher
 	Memory             *budget.Budget
 	Closed             func() string // see worker.Config
+	Reverts            *revert.Record
 	Logger             *slog.Logger
 }
 
@@ -55,10 +57,12 @@ func (l *Links) Open(cfg Config) *worker.Supervisor {
 		Certificates: cfg.TLS,
 	}
 	shovels := &shovel.Provider{
-		Client: client, Predeclared: cfg.PredeclaredShovels, Level: cfg.Meta.Level, Clock: cfg.Clock.Now,
+		Client: client, Predeclared: cfg.PredeclaredShovels, Level: cfg.Meta.Level, Clock: cfg.Clock.Now, Reverts: cfg.Reverts,
 		ClusterName: func() string { return cfg.View.ClusterName(cfg.ClusterName) },
 	}
-	federated := federation.NewProvider(federation.Config{Client: client, View: cfg.Meta.View, ClusterName: cfg.ClusterName, AwaitDemand: cfg.Edge.AwaitDemand})
+	federated := federation.NewProvider(federation.Config{
+		Client: client, View: cfg.Meta.View, ClusterName: cfg.ClusterName, AwaitDemand: cfg.Edge.AwaitDemand, Reverts: cfg.Reverts,
+	})
 	cfg.Meta.Watch(federated.Apply)
 	self := cfg.View.Self()
 	l.supervisor.Store(worker.New(worker.Config{

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -173,6 +174,12 @@ const longRoundBytes = 8 << 20
 func (c *copier) begin(ctx context.Context, h round.Header) error {
 	next := c.progress
 	if err := checkHistory(&next, &h); err != nil {
+		if errors.Is(err, errOtherHistory) {
+			c.cfg.Reverts.Note(revert.Event{
+				Cause: "primary_went_back", What: "the primary's history lacked what this standby has copied, so copying has stopped",
+				Loss: "the primary's messages and definitions after its snapshot; the standby keeps those that it has copied",
+			})
+		}
 		return stopError{err}
 	}
 	givesUp := h.Early != round.NotEarly && next.Copied() && !next.GivenUp

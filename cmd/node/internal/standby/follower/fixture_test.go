@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/follower"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/source"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
@@ -40,6 +41,9 @@ type world struct {
 	deadLettering []queue.ID
 	slowAdditions bool
 	damaged       bool
+	ahead         queue.FreezeState // of the standby's groups, if its epoch is above the pair's
+	stray         bool              // the standby's group 2 also has queue 1
+	reverts       *revert.Record
 	recoveries    uint64 // of the standby's group 1
 	cut           bool
 
@@ -68,6 +72,7 @@ func run(t *testing.T, test func(*world)) {
 			primary: &store{state: pair.State{ID: "p", Generation: 1, Role: pair.Primary, Progress: since}},
 			standby: &store{state: pair.State{ID: "p", Generation: 1, Role: pair.Standby, Frozen: true, Progress: since}},
 		}
+		w.reverts = revert.NewRecord(slog.New(slog.DiscardHandler))
 		f := w.newFollower(w.newSource())
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -100,7 +105,7 @@ func (w *world) newFollower(s *source.Source) *follower.Follower {
 		}
 	}
 	return follower.New(follower.Config{
-		Store: w.standby, Caller: caller{w, s}, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}},
+		Reverts: w.reverts, Store: w.standby, Caller: caller{w, s}, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}},
 		NewWriter:         func(pair.State) round.Writer { return &writer{w: w} },
 		BeginRound:        func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
 		View:              func(read func(*topology.Topology)) { read(defined) },
@@ -186,6 +191,14 @@ func (g groups) Status(_ context.Context, group, _ uint64) (s round.GroupStatus,
 	s.Epoch, s.Frozen, s.Positions = g.w.standby.Get().Epoch, true, []round.QueuePosition{{Queue: queue.ID(group)}}
 	g.w.set(func() { s.Damaged, s.Bytes, s.LostRetained = g.w.damaged, g.w.standbyBytes, g.w.lostRetained })
 	g.w.set(func() { s.Tiered, s.Offloaded = g.w.tiered.standby, g.w.tiered.offloaded })
+	g.w.set(func() {
+		if g.w.ahead.Epoch > s.Epoch {
+			s.FreezeState = g.w.ahead
+		}
+		if g.w.stray && group == 2 {
+			s.Positions = append(s.Positions, round.QueuePosition{Queue: 1, Position: queue.Position{Next: 100}})
+		}
+	})
 	return s, nil
 }
 
@@ -226,8 +239,8 @@ func (c capture) Cut(context.Context, lineage.Point) (cut round.Cut, _ error) {
 }
 
 func (c capture) Select(_ context.Context, queues []round.QueuePosition) (b round.Backlog, _ error) {
-	if len(queues) != 1 || queues[0].Queue != c.queue {
-		c.w.t.Errorf("selected %v, want only queue %d", queues, c.queue)
+	if len(queues) != 1 || queues[0].Queue != c.queue || queues[0].Next != 0 {
+		c.w.t.Errorf("selected %v, want only queue %d from its start", queues, c.queue)
 	}
 	c.w.set(func() {
 		b = round.Backlog{Bytes: c.w.lackingBytes - c.w.sharedBytes, Shared: c.w.sharedBytes, Tiered: c.w.tiered.lacking}

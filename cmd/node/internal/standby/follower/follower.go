@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -30,7 +31,7 @@ const (
 	reportPeriod = 5 * time.Second
 )
 
-// Config holds the dependencies of a Follower. Only Memory may be nil.
+// Config holds the dependencies of a Follower. Only Memory and Reverts may be nil.
 type Config struct {
 	Store       standby.Store
 	Caller      standby.Caller
@@ -49,6 +50,7 @@ type Config struct {
 	Level        func() uint64
 	Now          func() time.Time // the cluster time
 	Memory       *budget.Budget
+	Reverts      *revert.Record
 	Logger       *slog.Logger
 }
 
@@ -104,6 +106,10 @@ func (f *Follower) follow(ctx context.Context, claimed pair.State) (succeeded bo
 			continue
 		}
 		complete, err := c.round(ctx)
+		if ahead, is := errors.AsType[groupAhead](err); is {
+			c.overtake(ctx, ahead)
+			return succeeded
+		}
 		switch {
 		case err != nil:
 			if c.fail(ctx, err); c.spoiled {

@@ -131,6 +131,40 @@ func TestOnlyALossOfThePrimaryIsAnsweredWithAPromotion(t *testing.T) {
 	}
 }
 
+func (w *world) expectRevert(cause string) {
+	w.t.Helper()
+	if events := w.reverts.Events(); len(events) != 1 || events[0].Cause != cause {
+		w.t.Errorf("got %+v, want the cause %s", events, cause)
+	}
+}
+
+func TestAPrimaryThatHasGoneBackIsReported(t *testing.T) {
+	run(t, func(w *world) {
+		w.set(func() { w.primaryLevel, w.standbyLevel = 6, 6 })
+		w.sleep(time.Second)
+		w.set(func() { w.otherHistory = map[uint64]bool{2: true} })
+		w.sleep(time.Minute)
+		w.expectRevert("primary_went_back")
+	})
+}
+
+func TestAStandbyWhoseMetaGroupHasGoneBackCopiesOn(t *testing.T) {
+	run(t, func(w *world) {
+		w.set(func() { w.ahead, w.stray = queue.FreezeState{Epoch: 1000, Frozen: true}, true })
+		w.sleep(5 * time.Second)
+		w.expectBoth(standby.Following, "")
+		w.expectRevert("standby_went_back")
+	})
+}
+
+func TestAStandbyThatHasForgottenItsPromotionStops(t *testing.T) {
+	run(t, func(w *world) {
+		w.set(func() { w.ahead = queue.FreezeState{Epoch: 1000} })
+		w.expect(time.Minute, "")
+		w.expectBoth(standby.Stopped, "before a promotion")
+	})
+}
+
 func TestAStandbyAtALowerLevelWaitsForItsUpgrade(t *testing.T) {
 	run(t, func(w *world) {
 		w.set(func() { w.primaryLevel++ })

@@ -1,11 +1,15 @@
 package follower
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/revert"
+	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
@@ -45,4 +49,33 @@ func advancesHistory(known *pair.Progress, h *round.Header, definitions string) 
 		}
 	}
 	return false
+}
+
+// groupAhead means that a queue group of the standby is in a later epoch than the follower.
+type groupAhead queue.FreezeState
+
+func (groupAhead) Error() string { return pair.ErrChanged.Error() }
+func (groupAhead) Unwrap() error { return pair.ErrChanged }
+
+// overtake raises the pair's epoch to that of a group, unless another follower or a promotion has raised it. The meta group has then gone
+// back in time, and the group would ignore every follower and every promotion.
+func (c *copier) overtake(ctx context.Context, group groupAhead) {
+	_, err := standby.Update(ctx, c.cfg.Store, func(s *pair.State) error {
+		if s.Role != pair.Standby || s.Epoch != c.pair.Epoch {
+			return errNotStandby
+		}
+		s.Epoch = group.Epoch
+		return nil
+	})
+	if err != nil {
+		c.cfg.Logger.Debug("the standby's epoch was not raised", "error", err) // the next follower finds the group again if it must
+		return
+	}
+	c.cfg.Reverts.Note(revert.Event{
+		Cause: "standby_went_back", What: "this standby's meta group was older than one of its queue groups, so all queues are compared again",
+		Loss: "nothing that the primary still has",
+	})
+	if c.pair.Epoch = group.Epoch; !group.Frozen {
+		c.fail(ctx, stopError{errors.New("the standby's meta group has gone back to before a promotion, and its queues may have messages of clients")})
+	}
 }

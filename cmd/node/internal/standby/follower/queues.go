@@ -55,13 +55,20 @@ func (o *ownQueues) refresh(ctx context.Context) error {
 			return stopError{ownLoss{fmt.Errorf("queue group %d of the standby has lost messages through corruption or a forced recovery", groups[i])}}
 		}
 		o.read[groups[i]] = status.Index
-		for _, p := range status.Positions {
-			if int64(p.Queue) > max(o.pair.UsedIDs, o.pair.Shift) { // a lower ID is from before the copy began
-				o.positions[p.Queue], o.unsent[p.Queue] = p.Position, struct{}{}
-			}
-		}
+		o.cfg.View(func(t *topology.Topology) { o.note(t, groups[i], status.Positions) })
 	}
 	return nil
+}
+
+// note records the positions of the copies that a group serves. If the meta group has gone back in time, a group can also have a copy
+// that the definitions lack, or place in another group. The position of that copy says nothing about the queue.
+func (o *ownQueues) note(t *topology.Topology, group uint64, positions []round.QueuePosition) {
+	for _, p := range positions {
+		copied := int64(p.Queue) > max(o.pair.UsedIDs, o.pair.Shift) // a lower ID is from before the copy began
+		if q := t.QueueByID(p.Queue); copied && q != nil && q.Group == group {
+			o.positions[p.Queue], o.unsent[p.Queue] = p.Position, struct{}{}
+		}
+	}
 }
 
 // frozenStatus reads a group after this epoch has begun in it, so that no write of an earlier follower can commit afterward.
@@ -73,7 +80,9 @@ func (o *ownQueues) frozenStatus(ctx context.Context, group uint64) (round.Group
 			status, err = o.cfg.Groups.Status(ctx, group, o.read[group])
 		}
 	}
-	if err == nil && status.Epoch != o.pair.Epoch {
+	if err == nil && status.Epoch > o.pair.Epoch {
+		err = groupAhead(status.FreezeState)
+	} else if err == nil && status.Epoch != o.pair.Epoch {
 		err = pair.ErrChanged
 	}
 	return status, err
