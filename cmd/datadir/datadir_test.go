@@ -39,11 +39,11 @@ func TestAnOlderCopyOfADirectoryNeverRepeatsAnEpoch(t *testing.T) {
 			return d.Epoch()
 		}
 		start()
-		copied, err := os.ReadFile(filepath.Join(dir, "node.json"))
-		must(t, err)
+		copied := t.TempDir()
+		must(t, os.CopyFS(copied, os.DirFS(dir)))
 		start()
 		abandoned := start()
-		must(t, os.WriteFile(filepath.Join(dir, "node.json"), copied, 0o600))
+		dir = copied
 		if got := start(); got <= abandoned {
 			t.Errorf("the copy has epoch %d, want more than %d", got, abandoned)
 		}
