@@ -18,7 +18,7 @@ var releases = flag.String("releases", "", "run TestCatchesKnownBugs against VER
 // TestCatchesKnownBugs verifies that the campaign detects known bugs in released versions.
 func TestCatchesKnownBugs(t *testing.T) {
 	if *releases == "" {
-		t.Skip("pass -releases with a directory that has 0.1.0/warren and 0.4.0/warren")
+		t.Skip("pass -releases with a directory that has 0.1.0/warren, 0.4.0/warren and 0.5.0/warren")
 	}
 	tests := []struct {
 		name, version, fault, workload string
@@ -29,6 +29,8 @@ func TestCatchesKnownBugs(t *testing.T) {
 		{"a wiped node is ready before it has its replicas", "0.1.0", "wipe-then-stop", workload.AMQP, history.Stuck},
 		{"a leader with a closed peer port keeps leading", "0.4.0", "peer-port-drop", workload.Progress, history.Stalled},
 		{"a path that drops large packets is not relayed", "0.4.0", "mtu-8500-path", workload.Progress, history.Stalled},
+		{"a reverted node confirms messages and discards them", "0.5.0", "revert-one", workload.Health, history.Lost},
+		{"a restored cluster loses new messages", "0.5.0", "revert-all", workload.Health, history.Lost},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
