@@ -74,7 +74,7 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 			found = append(found, violation(Duplicate, e, "%s delivered %s twice without acknowledgements", e.Queue, e.message()))
 			continue
 		}
-		if e.Redelivered || m == nil {
+		if e.Redelivered || m == nil || l.mayBeForwarded(e, m) {
 			continue
 		}
 		overtaken := e.At-s.first.At <= readDelay || isUntimed(events)
@@ -103,7 +103,7 @@ func checkOrder(events []Event, l *Ledger) (found []Violation) {
 	seen := map[copyID]bool{}
 	for _, e := range events {
 		rules, m := l.rules[e.Queue], l.messages[e.message()]
-		if e.Type != Deliver || !rules.Ordered || m == nil {
+		if e.Type != Deliver || !rules.Ordered || m == nil || l.mayBeForwarded(e, m) {
 			continue
 		}
 		if _, ok := firstSubscription[e.Queue]; !ok {

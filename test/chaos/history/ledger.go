@@ -61,6 +61,7 @@ type Ledger struct {
 	open       map[copyID]time.Duration         // start times of open QoS 2 handshakes; copyID.queue is "" on the publisher's side
 	lastRead   map[retainedReader]time.Duration // start time of each reader's newest successful subscription
 	disks      disks
+	tornAt     []time.Duration // the reverts of several disks, after which groups may continue from different moments
 }
 
 // NewLedger returns an empty ledger.

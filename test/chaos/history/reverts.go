@@ -59,8 +59,17 @@ func (l *Ledger) excuseReverted(e Event) {
 	if e.Type != DisksReverted {
 		return
 	}
+	if len(e.Nodes) > 1 {
+		l.tornAt = append(l.tornAt, e.At)
+	}
 	erasesMoves := len(l.disks.current) > Replicas && len(e.Nodes) > 1
 	maps.DeleteFunc(l.owed, func(c copyID, _ bool) bool {
 		return l.messages[c.messageID].confirmedAt >= erasedAfter || (erasesMoves && l.rules[c.queue].Moving)
 	})
+}
+
+// mayBeForwarded reports whether a revert may have left a delivery's message in two groups. One of them then forwards it to the other, so
+// it can arrive twice and out of order.
+func (l *Ledger) mayBeForwarded(e Event, m *message) bool {
+	return l.rules[e.Queue].Moving && slices.ContainsFunc(l.tornAt, func(at time.Duration) bool { return m.sent < at && at < e.At })
 }

@@ -19,7 +19,8 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 		copies = append(copies, replicated(float64(10*node)), Event{At: at(float64(10*node) + 1), Type: DiskCopied, Node: node})
 	}
 	one, two, all := events{revert(50, 1)}, events{revert(50, 1, 2)}, events{revert(50, 1, 2, 3)}
-	moving := append(confirmed(5), declare("q", Rules{Moving: true}))
+	moves := declare("q", Rules{Moving: true, Ordered: true})
+	moving := append(confirmed(5), moves)
 	fiveNodes := Event{At: at(41), Since: at(41), Type: Replicated, Nodes: []int{4, 5}}
 
 	tests := []struct {
@@ -50,6 +51,11 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 		{"an erased delivery is repeated", all, twice(25, 60), ""},
 		{"an erased delivery is repeated twice", all, append(twice(25, 60), deliver(70, 1, 3)), Duplicate},
 		{"a delivery on two copies is repeated", all, twice(15, 60), Duplicate},
+		{"two groups have the message of a moving queue", all, append(twice(55, 60), moves), ""},
+		{"a moving queue repeats a message after the revert of one disk", one, append(twice(55, 60), moves), Duplicate},
+		{"a moving queue repeats a new message", all, append(confirmed(51), moves, deliver(55, 1, 1), deliver(60, 1, 2)), Duplicate},
+		{"a forwarded message arrives behind a new one", all, append(confirmed(5), moves, publish(51, 2, "q"), confirm(51, 2), deliver(55, 2, 1), deliver(56, 1, 1)), ""},
+		{"a moving queue reorders new messages", all, append(confirmed(51), moves, publish(52, 2, "q"), confirm(52, 2), deliver(55, 2, 1), deliver(56, 1, 1)), Reordered},
 		{"a delivery is repeated before the revert", all, twice(25, 45), Duplicate},
 		{"a delivery after the revert is repeated", all, twice(55, 60), Duplicate},
 	}
