@@ -35,8 +35,9 @@ import (
 	"github.com/warrenmq/warren/internal/objectstore"
 )
 
-// Config holds a node's settings. Name and DataDir are required. For the other fields, the zero value selects the
-// default.
+// Config holds a node's settings. Name and DataDir are required. The other fields have a usable zero value, which is not always the default
+// of `warren server`: for example, it turns off packing, balancing, anonymous logins and the HTTP listeners. To start from the server's
+// defaults, call Defaults in package cmd/config.
 type Config struct {
 	Name    string
 	DataDir string

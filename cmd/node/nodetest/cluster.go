@@ -182,8 +182,8 @@ func WithDefinitions(document []byte) Option {
 	return func(o *options) { o.definitions = append(o.definitions, document) }
 }
 
-// WithConfig calls change with a node's settings before each start of that node. The fields that this package fills in (the name, the data
-// directory, the addresses and World) must stay as they are.
+// WithConfig calls change with a node's settings before each start of that node. They begin as the server's defaults. The fields that this
+// package fills in (the name, the data directory, the addresses and World) must stay as they are.
 func WithConfig(change func(*node.Config)) Option {
 	return func(o *options) { o.configure = append(o.configure, change) }
 }

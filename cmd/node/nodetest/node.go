@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/membership/memnet"
+	"github.com/warrenmq/warren/cmd/config"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/node/internal/abort"
 )
@@ -146,12 +147,10 @@ func (n *Node) start() error {
 
 func (n *Node) config() node.Config {
 	o := n.cluster.options
-	cfg := node.Config{
-		Name: n.Name, DataDir: n.DataDir, Logger: o.logger.With("node", n.Name),
-		Listen: n.AMQPAddr, Management: node.Management{Listen: n.managementAddr},
-		Peer: n.peerAddr, Gossip: n.gossipAddr, Expect: o.nodes, StopTimeout: stopTimeout,
-		World: node.World{Segments: segmentBytes},
-	}
+	cfg := config.Defaults()
+	cfg.Name, cfg.DataDir, cfg.Logger = n.Name, n.DataDir, o.logger.With("node", n.Name)
+	cfg.Listen, cfg.Management.Listen, cfg.Peer, cfg.Gossip, cfg.Expect = n.AMQPAddr, n.managementAddr, n.peerAddr, n.gossipAddr, o.nodes
+	cfg.Metrics, cfg.StopTimeout, cfg.World.Segments = "", stopTimeout, segmentBytes
 	for _, other := range n.cluster.Nodes {
 		if other != n { // a single node with seeds would first search for an existing cluster
 			cfg.Seeds = append(cfg.Seeds, other.gossipAddr)
