@@ -30,7 +30,7 @@ func TestB9PasswordlessLoginWorksOnlyWhereAllowed(t *testing.T) {
 	ca.Write(t, files, "node", time.Now())
 	cfg := node.Config{
 		TLSListen: "127.0.0.1:0", TLS: files,
-		Auth: node.Auth{CertLogin: auth.CertLogin{From: auth.CommonName}, AnonymousUser: "guest"},
+		Auth: node.Auth{CertLogin: auth.CertLogin{From: auth.CommonName}, AnonymousUser: "guest", Mechanisms: auth.DefaultMechanisms()},
 	}
 	for _, allowed := range []bool{false, true} {
 		if allowed {

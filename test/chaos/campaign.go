@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/chaos/variant"
 	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/internal/wait"
 )
@@ -67,6 +68,7 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	const keptPerMinute = 10 << 20 // about twice what the streams without retention store
 	c.bed, err = testbed.New(testbed.Config{
 		Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: nodeFlags(cfg.Config), OnExit: c.recordExit,
+		Env:            variant.Of(cfg.Seed).Env(),
 		ExtraDiskBytes: int64(cfg.Duration/time.Minute) * keptPerMinute,
 		HostNames:      cfg.injects(func(k faultKind) bool { return k.needs == hostNames }),
 	})

@@ -24,6 +24,7 @@ import (
 
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/chaos/variant"
 	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 )
@@ -109,7 +110,7 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 		return nil, err
 	}
 	defer os.Remove(child.Scratch)
-	fmt.Fprintf(progress, "%s\nwriting to %s\n", child.Replay, child.Out)
+	fmt.Fprintf(progress, "%s\nrunning with %s, and writing to %s\n", child.Replay, variant.Of(cfg.Seed).Name, child.Out)
 	if err := runChild(ctx, child, progress); err != nil {
 		return nil, fmt.Errorf("the campaign in %s did not finish: %w", child.Out, err)
 	}

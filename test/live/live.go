@@ -2,7 +2,6 @@
 package live
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"sync"
@@ -17,9 +16,6 @@ import (
 // Patience is the limit for every wait in a test with real nodes. It only guards against a hang, so it is far above the time that a slow
 // machine needs. It also replaces those of a node's default timeouts that a slow machine could exceed.
 const Patience = 3 * time.Minute
-
-// segmentBytes keeps the log's preallocated files small.
-const segmentBytes = 4 << 20
 
 // Node is a node that runs until its test ends.
 type Node struct {
@@ -39,13 +35,10 @@ func (n Node) Stop() {
 }
 
 // Start starts a cluster with the settings in cfg and returns when all nodes are ready. If cfg.DataDir is set, the only node uses that
-// directory, which the caller must remove.
+// directory, which the caller must remove. A setting that cfg leaves at zero has the server's default.
 func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 	t.Helper()
-	for _, timeout := range []*time.Duration{&cfg.StopTimeout, &cfg.StallTimeout, &cfg.HandshakeTimeout, &cfg.TLSTimeout, &cfg.PublishTimeout} {
-		*timeout = cmp.Or(*timeout, Patience)
-	}
-	cfg.World.Segments = cmp.Or(cfg.World.Segments, segmentBytes)
+	cfg = withDefaults(cfg)
 	free, err := ports.Addresses(4 * len(names))
 	if err != nil {
 		t.Fatal(err)

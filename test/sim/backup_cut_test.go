@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// circulation keeps messages moving between queues in all groups. Its clients use machine 0.
+// circulation keeps messages moving between queues in the groups of all nodes. Its clients use machine 0.
 type circulation struct {
 	t       *testing.T
 	c       *Cluster
@@ -200,7 +200,7 @@ func TestBackupIncludesAMessageMovingThroughShortLivedQueues(t *testing.T) {
 				t.Error("the message is in no queue")
 			}
 		}
-	})
+	}, spread)
 }
 
 func TestABackupWaitsForTheDeadLettersOfADeletedQueue(t *testing.T) {

@@ -15,12 +15,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// packing is an option for directed(). It turns on packing and balancing, and makes one message per second a load of 0.1.
-func packing(c *Cluster) {
-	c.configure = func(cfg *node.Config) {
-		cfg.QueuesPerGroup, cfg.BalanceQueues, cfg.World.MessageCost = 256, true, 100*time.Millisecond
-	}
-}
+// costlyMessages is an option for directed(). It makes one message per second a load of 0.1.
+func costlyMessages(c *Cluster) { c.messageCost = 100 * time.Millisecond }
 
 // groupsOfQueues returns the group of each queue, and the number of queues that each node should lead.
 func groupsOfQueues(c *Cluster) (groups map[string]uint64, led map[string]int) {
@@ -79,7 +75,7 @@ func TestBalancingSpreadsASkewedLoadOverOldAndNewNodesAndThenRests(t *testing.T)
 				t.Errorf("queue %d: %+v, %v; want %d messages", i, reply, err, sent)
 			}
 		}
-	}, packing)
+	}, costlyMessages)
 }
 
 func TestRebalancePreviewsAndPacks(t *testing.T) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/reverts"
+	"github.com/warrenmq/warren/test/chaos/variant"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -150,6 +152,7 @@ func usesFeatures(workloads []string) bool {
 // It reports violations through c.failure and returns a summary.
 func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign)) string {
 	k, began := &campaign{c: c}, time.Now()
+	c.variant = cmp.Or(c.variant, variant.Of(seed))
 	k.rec = history.NewRecorder(&k.events) // the recorder's timestamps match those of the simulation's log
 	var hosts []string
 	for _, m := range c.Machines {
@@ -199,7 +202,7 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	for _, v := range history.Check(events) {
 		c.failure("%.4f %s: %s", v.At.Seconds(), v.Kind, v.Detail)
 	}
-	summary := fmt.Sprintf("%d events in %v", len(events), k.rec.Now())
+	summary := fmt.Sprintf("%s, %d events in %v", c.variant.Name, len(events), k.rec.Now())
 	if seams := history.MeasureSeams(events); seams.Rounds > 0 {
 		summary += fmt.Sprintf(" on %d nodes, %s", len(c.Machines), seams)
 	}

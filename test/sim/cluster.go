@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/promotion"
+	"github.com/warrenmq/warren/test/chaos/variant"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -70,6 +71,9 @@ type Cluster struct {
 	clusterLimits      topology.Limits
 	objects            *objectStore // the nodes' object store, or nil
 	traces             *collector   // nil unless the nodes run with tracing
+
+	variant     variant.Variant // the zero value keeps the server's defaults
+	messageCost time.Duration   // sets node.World.MessageCost; without it, the balancer finds no load in virtual time
 
 	configure func(*node.Config) // optional hook to change each node's configuration
 	// onChange is called with history.Returning before a process starts, and with history.Unavailable after it has ended.

@@ -1,7 +1,7 @@
 // Package sim runs whole nodes in virtual time, injects faults, and checks Warren's invariants.
 //
 // A Cluster is a few machines in one testing/synctest bubble. The nodes are real (see cmd/node), but the network, gossip and disks are
-// simulated in memory. Directed tests inject specific faults. Six functions generate random faults from a seed:
+// simulated in memory. Directed tests inject specific faults. These functions generate random faults from a seed:
 //
 //   - Schedule runs a campaign with overlapping faults and the frame-level clients of raw_clients.go. It also
 //     replays a node's logs and compares them with the history.
@@ -13,11 +13,13 @@
 //     features and protocols in a random topology, and changes the topology during faults.
 //   - LastingCampaign keeps one fault from lasting_faults.go in place, and checks that the healthy majority serves its clients.
 //   - RevertCampaign takes one disk, a majority or all disks back in time, with the faults of test/chaos/reverts.
+//   - BalancerCampaign injects faults into a move that the balancer has started.
 //   - Elastic adds, replaces and removes nodes under load.
 //
 // The faults are listed in faults.go. A process can be killed or paused, or lose power. A partition can drop or reject traffic. A disk can
 // be slow, frozen, failing, full or corrupt. Heartbeats, appends and other calls can each be delayed separately.
 //
+// The nodes have the server's defaults, and some seeds place queues differently (test/chaos/variant).
 // Two of every seven seeds, starting with 1 and 3, run with tracing (traces.go).
 //
 // A seed determines the faults and the clients' choices, but not goroutine scheduling. Reproducing a failure may therefore take several

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/cluster/membership/memnet"
+	"github.com/warrenmq/warren/cmd/config"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/optional"
@@ -256,33 +258,39 @@ func (m *Machine) BreakDisk(hang bool) (ended <-chan struct{}) {
 	return p.ended
 }
 
+// config returns the server's defaults, changed by the cluster's options and by the deviations that defaults_test.go names.
 func (m *Machine) config(p *process) node.Config {
-	cfg := node.Config{
-		Name: m.Name, DataDir: "/data", Listen: m.host + amqpPort, Gossip: m.host + gossipPort, Peer: m.host + peerPort,
-		Expect: len(m.c.Machines), LoopbackUsers: []string{}, StopTimeout: 10 * time.Second, StallTimeout: m.c.stallTimeout,
-		TransientBytes: transientBytes, ReplicateTransient: m.c.replicateTransient, ClusterLimits: m.c.clusterLimits,
-		Logger: slog.New(&nodeHandler{record: m.c.log, name: m.Name, p: p}),
-		World: node.World{
-			Identity:   p.openIdentity,
-			FS:         p.files,
-			Segments:   segmentBytes,
-			Listen:     p.listen,
-			Dial:       p.dial,
-			Gossip:     gossipTransport{&p.gossip, m},
-			Resolve:    m.c.resolve,
-			MetaStores: p.openMeta,
-			Stable:     func(_ string, timeout time.Duration) (node.Stable, error) { return stable{p, timeout}, nil },
-			Snapshots:  func(_ string, group uint64) (raft.SnapshotStore, error) { return p.group(group), nil },
-			DropSnapshots: func(_ string, group uint64) error {
-				p.group(group).drop()
-				return nil
-			},
-			Ready:          p.node.Store,
-			SnapshotLimits: m.c.limits,
-			WallClock:      m.wallClock,
-			NoControl:      true,
-			Resources:      func(...string) alarm.Resources { return diskResources{p: p} },
+	cfg := config.Defaults()
+	cfg.Name, cfg.DataDir, cfg.Expect = m.Name, "/data", len(m.c.Machines)
+	cfg.Listen, cfg.Gossip, cfg.Peer = m.host+amqpPort, m.host+gossipPort, m.host+peerPort
+	cfg.Management.Listen, cfg.Metrics, cfg.LoopbackUsers = "", "", []string{}
+	cfg.StopTimeout, cfg.StallTimeout = 10*time.Second, cmp.Or(m.c.stallTimeout, cfg.StallTimeout)
+	cfg.TransientBytes, cfg.ReplicateTransient, cfg.ClusterLimits = transientBytes, m.c.replicateTransient, m.c.clusterLimits
+	cfg.Logger = slog.New(&nodeHandler{record: m.c.log, name: m.Name, p: p})
+	cfg.World = node.World{
+		Identity:   p.openIdentity,
+		FS:         p.files,
+		Segments:   segmentBytes,
+		Listen:     p.listen,
+		Dial:       p.dial,
+		Gossip:     gossipTransport{&p.gossip, m},
+		Resolve:    m.c.resolve,
+		MetaStores: p.openMeta,
+		Stable:     func(_ string, timeout time.Duration) (node.Stable, error) { return stable{p, timeout}, nil },
+		Snapshots:  func(_ string, group uint64) (raft.SnapshotStore, error) { return p.group(group), nil },
+		DropSnapshots: func(_ string, group uint64) error {
+			p.group(group).drop()
+			return nil
 		},
+		Ready:          p.node.Store,
+		SnapshotLimits: m.c.limits,
+		WallClock:      m.wallClock,
+		MessageCost:    m.c.messageCost,
+		NoControl:      true,
+		Resources:      func(...string) alarm.Resources { return diskResources{p: p} },
+	}
+	if v := m.c.variant; v.Changed {
+		cfg.QueuesPerGroup, cfg.BalanceQueues = v.QueuesPerGroup, v.BalanceQueues
 	}
 	if slices.Contains(m.c.protocols, workload.STOMP) {
 		cfg.Protocols.STOMP.Listen = m.host + ":" + workload.STOMPPort

@@ -91,14 +91,14 @@ func TestRebalanceSpreadsQueuesDeclaredThroughOneNode(t *testing.T) {
 			mustLead(t, c, "q", 0, 0, 18)
 			rebalanceAll(t, c.Machines[1])
 			mustKeepLeading(t, c, "q", 5, 5, 8)
-		})
+		}, spread)
 	})
 	t.Run("five nodes", func(t *testing.T) {
 		directed(t, func(t *testing.T, c *Cluster) {
 			declareThrough(c, c.Machines[0], "q", 18)
 			rebalanceAll(t, c.Machines[4])
 			mustKeepLeading(t, c, "q", 0, 4, 4, 5, 5)
-		}, fiveNodes)
+		}, fiveNodes, spread)
 	})
 }
 
@@ -112,7 +112,7 @@ func TestRebalanceSkipsUnavailableNodes(t *testing.T) {
 			time.Sleep(8 * time.Second)
 			rebalanceAll(t, c.Machines[0])
 			mustKeepLeading(t, c, "q", 15, 15)
-		})
+		}, spread)
 	})
 	t.Run("drained", func(t *testing.T) {
 		directed(t, func(t *testing.T, c *Cluster) {
@@ -132,7 +132,7 @@ func TestRebalanceSkipsUnavailableNodes(t *testing.T) {
 				t.Errorf("the report is %s, want %s", got, want)
 			}
 			mustKeepLeading(t, c, "q", 0, 9, 9)
-		})
+		}, spread)
 	})
 }
 
@@ -160,7 +160,7 @@ func TestRebalanceOfSomeQueuesIsNotUndone(t *testing.T) {
 		if after := leaders(); !slices.Equal(after, before) {
 			t.Errorf("the leaders were %v, and now are %v", before, after)
 		}
-	})
+	}, spread)
 }
 
 // Every node reports each queue's actual leader. This must hold for nodes without a replica, and for leaders other than the preferred
@@ -194,5 +194,5 @@ func TestEveryNodeKnowsAllLeaders(t *testing.T) {
 				}
 			}
 		}
-	}, fiveNodes)
+	}, fiveNodes, spread)
 }

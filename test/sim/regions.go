@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/chaos/promotion"
+	"github.com/warrenmq/warren/test/chaos/variant"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -46,6 +47,7 @@ func newRegions(tb testing.TB, seed uint64, westNodes int) *regions {
 func newRegionsOf(tb testing.TB, seed uint64, eastNodes, westNodes int) *regions {
 	east, west := NewCluster(tb, seed, eastNodes), NewCluster(tb, ^seed, westNodes)
 	west.network, west.link, west.log, west.logger = east.network, east.link, east.log, east.logger
+	east.variant, west.variant = variant.Of(seed), variant.Of(seed)
 	r := &regions{tb: tb, east: newRegion(east, "east", 0), west: newRegion(west, "west", 1)}
 	r.delayLink(regionLatency)
 	return r

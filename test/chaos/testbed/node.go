@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -27,7 +28,7 @@ type Node struct {
 
 	binary, netns, log string
 	advertise          string
-	seeds              []string
+	seeds, env         []string
 	addressChanges     atomic.Int32
 	cgroupName         string
 	clocks             cluster.ClockOffsets
@@ -91,9 +92,7 @@ func (n *Node) command() *exec.Cmd {
 		"--secret", n.Secret, "--loopback-users", "none")
 	cmd.Args = append(cmd.Args, n.Flags...)
 	// The C library's resolver could ask a daemon of the host instead of the testbed's name servers.
-	cmd.Env = append(os.Environ(), n.clocks.Env(), "GODEBUG=netdns=go")
-	// Unless Flags say otherwise, the workloads' queues are spread, so that a fault hits many groups in use.
-	cmd.Env = append(cmd.Env, "WARREN_QUEUES_PER_GROUP=0", "WARREN_BALANCE_QUEUES=false")
+	cmd.Env = slices.Concat(cluster.Environment(), []string{n.clocks.Env(), "GODEBUG=netdns=go"}, n.env)
 	return cmd
 }
 

@@ -68,6 +68,7 @@ type Config struct {
 	Scratch string   // empty directory to use as a tmpfs mount point
 	Logs    string   // the directory for the nodes' logs
 	Flags   []string // additional flags of every node
+	Env     []string // additional environment variables of every node
 	// HostNames makes the nodes find each other through two name servers, instead of by IP address. Check CanServeNames first.
 	HostNames bool
 	// ExtraDiskBytes enlarges each disk, for messages that are kept until the end.
@@ -109,7 +110,7 @@ func New(cfg Config) (*Testbed, error) {
 		base := filepath.Join(cfg.Scratch, nodeName(id))
 		n := &Node{
 			ID: id, Disk: &Disk{image: base + ".img", dir: base, extraBytes: cfg.ExtraDiskBytes}, netns: base + ".net", clocks: cluster.ClockOffsets(clocks),
-			binary: binary, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
+			binary: binary, env: cfg.Env, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
 			Flags: cfg.Flags, Secret: "secret of the chaos testbed", seeds: seeds, cgroupName: newCgroupName(),
 		}
 		n.advertise = n.clusterIP().String()
