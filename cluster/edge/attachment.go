@@ -374,7 +374,9 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 			s.next = ev.Next
 		}
 	case leader.StreamStatus:
-		a.e.streams.Announce(link.node, link.term, ev)
+		if a.e.streams.Announce(link.node, link.term, ev) {
+			notify = a.cancelReaders(ev.Queue)
+		}
 	case leader.Settled:
 		a.settled(ev.Number)
 	case leader.Reserve:

@@ -190,6 +190,26 @@ func (r *streamRig) wantNoMemoryHeld() {
 
 var fromFirst = leader.Start{From: leader.FromFirst}
 
+func TestDirectConsumersEndWhenTheirStreamGoesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		k := r.consume(leader.Consumer{Start: fromFirst, Messages: -1})
+		synctest.Wait()
+		r.far.streams.Announce("earlier", 0, leader.StreamStatus{Queue: rigQueue, Next: 100}) // the leader of an abandoned history
+		r.publishNumbered(1, 0)
+		k.read()
+		time.Sleep(time.Minute) // the leader waits for the edge to reconnect
+		if got := r.figures().Consumers; !errors.Is(k.cancelled, leader.ErrNoQueue) || got != 0 {
+			t.Errorf("the consumer ended with %v, and the leader has %d consumers; want ErrNoQueue and none", k.cancelled, got)
+		}
+		again := r.consume(leader.Consumer{Start: fromFirst, Messages: -1})
+		if got := again.read(); len(got) != 1 {
+			t.Errorf("a new consumer got %d messages, want 1", len(got))
+		}
+		r.wantNoMemoryHeld()
+	})
+}
+
 // Replicas fail and leaders change at random, and some messages exceed the memory budget.
 func TestDirectConsumersHaveNoGapsOrRepeatsAcrossReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -81,14 +81,13 @@ func (s *Streams) release(w *watch) {
 	}
 }
 
-// Announce passes a status from a stream's leader to the stream's cursors. It does not block.
-func (s *Streams) Announce(node string, term uint64, status leader.StreamStatus) {
+// Announce passes a status from a stream's leader to the stream's cursors. It does not block. It reports whether the stream has
+// become shorter, which means that its disks have gone back in time.
+func (s *Streams) Announce(node string, term uint64, status leader.StreamStatus) (wentBack bool) {
 	s.mu.RLock()
 	w := s.watches[status.Queue]
 	s.mu.RUnlock()
-	if w != nil {
-		w.announce(announcement{status, node, term})
-	}
+	return w != nil && w.announce(announcement{status, node, term})
 }
 
 // replica returns this node's replica of a group, unless a forced recovery has discarded its messages.
