@@ -137,18 +137,13 @@ func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
 		full := w.rejectOnce(raft.LogNoop)
 		ps, a := w.startWithQueue()
 		rest := without(ps, a)
-		for i, p := range rest {
-			p.kill()
-			rest[i] = nil
-		}
+		w.network.Partition([]string{a.id[:1]}, []string{rest[0].id[:1], rest[1].id[:1]})
 		for n := range uint64(5) {
 			a.group.Propose(numbered(n+1), func([]queue.Result, error) {}) // never committed
 		}
 		time.Sleep(3 * time.Second)
 		a.kill()
-		for i, p := range without(ps, a) {
-			rest[i] = w.start(p.id)
-		}
+		w.network.HealAll()
 		mustPropose(t, awaitLeading(t, rest), numbered(1))
 		full.Store(a)
 		a = w.start(a.id)

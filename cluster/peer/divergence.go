@@ -145,6 +145,9 @@ func (t *Transport) discardsCommitted(request *raft.AppendEntriesRequest) bool {
 	if t.divergence.compared.Swap(true) || replacing == nil || replacing.Index > end.index {
 		return false
 	}
+	if replacing.Term <= end.term+2 { // no term was skipped, which the time does not show in the first seconds after a skip
+		return false
+	}
 	var first, last raft.Log
 	if t.entries.GetLog(replacing.Index, &first) != nil || t.entries.GetLog(end.index, &last) != nil || last.Term != end.term ||
 		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= termFloor(last.AppendedAt) {
