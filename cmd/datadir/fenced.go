@@ -34,5 +34,6 @@ func checkFenced(dir string) error {
 func FencedError(dir string, cause error) error {
 	return fmt.Errorf("data directory %s and a copy of it were used by two processes, but only one copy may be used (%w). "+
 		"Keep the other process. To use this directory instead, stop the other process and delete %s. "+
+		"If there is no other process, this directory is an older copy and the clock is behind: correct the clock, and delete that file. "+
 		"To use neither, stop the other process, %s", dir, cause, filepath.Join(dir, fencedFile), moveAside)
 }
