@@ -23,7 +23,7 @@ var (
 	featureCampaigns  = flag.Int("feature-campaigns", 1, "how many campaigns with the feature workloads to run")
 	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
 	lastingCampaigns  = flag.Int("lasting-campaigns", 5, "how many campaigns with a lasting fault to run")
-	revertCampaigns   = flag.Int("revert-campaigns", 0, "how many campaigns with reverted disks to run")
+	revertCampaigns   = flag.Int("revert-campaigns", 3, "how many campaigns with reverted disks to run")
 	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
 	withTiering       = flag.Bool("tiering", true, "tier the streams of the seam and standby campaigns, unless the seed is divisible by 5")
 	withMoves         = flag.Bool("moves", false, "move queues in the AMQP, protocol and feature campaigns too")
