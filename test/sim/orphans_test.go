@@ -85,3 +85,30 @@ func TestAnOrphanIsKeptReportedAndRecovered(t *testing.T) {
 		})
 	}
 }
+
+// The meta group loses a queue's move, and the group that was created for it.
+func TestAQueueThatMovedToALostGroupKeepsItsMessages(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		p := c.Publisher("p", m)
+		p.fillQueue("q", nil, "1", "2")
+		copies := c.copyAllDisks()
+		mustRequest(t, m, http.MethodPut, "/api/warren/queues/%2F/q/move", `{"node":"n2","replicas":2}`)
+		c.Await(time.Minute, "the queue has moved", func() bool { return c.Leads("q") == 1 })
+		p.publishIDs("", "q", nil, "3")
+		p.AwaitConfirms(time.Minute)
+		p.Abort()
+		c.revertMeta(t, copies)
+
+		p = c.Publisher("p again", m)
+		c.Await(time.Minute, "the queue has its messages", func() bool {
+			time.Sleep(time.Second)
+			return strings.Contains(m.request(http.MethodGet, "/api/queues/%2F/q", "").Body.String(), `"messages":3,`)
+		})
+		p.publishIDs("", "q", nil, "4")
+		p.AwaitConfirms(time.Minute)
+		if got := strings.ReplaceAll(p.browsed(m, "q"), mark(true), ""); got != "1 2 3 4" {
+			t.Errorf("the queue holds %q", got)
+		}
+	})
+}
