@@ -45,6 +45,7 @@ type Group struct {
 	holds            holds
 	space            diskSpace
 	settling         chan struct{} // held while keySettledBy is raised
+	replaced         chan struct{} // signals verifyBodies
 	repairer         *repairer     // nil if repair of corrupt records is disabled
 	archive          *streamarchive.Archive
 	entries          completeEntries
@@ -264,6 +265,7 @@ func (g *Group) run(ctx context.Context) {
 	parts.Go(g.deliverResults)
 	parts.Go(func() { g.archive.Run(ctx) })
 	parts.Go(func() { g.takeSnapshots(ctx) })
+	parts.Go(func() { g.verifyBodies(ctx) })
 	if g.repairer != nil {
 		parts.Go(func() { g.repairer.run(ctx) })
 	}

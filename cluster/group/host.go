@@ -475,6 +475,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		closed:           make(chan struct{}),
 		transferRequests: make(chan string, 1),
 		settling:         make(chan struct{}, 1),
+		replaced:         make(chan struct{}, 1),
 	}
 	g.space.init(g)
 	g.pauses.group = g
@@ -498,9 +499,12 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		return nil, err
 	}
 	if begins {
-		if err := g.beginEpoch(epoch, snapshots); err != nil {
-			return nil, err
-		}
+		err = g.beginEpoch(epoch, snapshots)
+	} else if h.isOnlyReplica(id) {
+		err = g.skipTerms()
+	}
+	if err != nil {
+		return nil, err
 	}
 	g.transport.Live(epoch.Number)
 	g.transport.Carry(&snapshotPayload{group: g})

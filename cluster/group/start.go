@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -117,6 +118,16 @@ func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []strin
 		return err
 	}
 	return g.entries.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)})
+}
+
+// skipTerms takes the term of a group's only replica from the clock, unless the group is new. Other groups do so in their election
+// (peer/first_election.go). Edges ignore a leader whose term is below one that they have seen, which a restored disk could cause.
+func (g *Group) skipTerms() error {
+	term, err := storedNumber(g.stable, keyTerm)
+	if floor := peer.FirstTerm(g.epoch) + peer.TermFloor(time.Now()); err == nil && term > 1 && term < floor {
+		return g.stable.SetUint64(keyTerm, floor)
+	}
+	return err
 }
 
 // errCorruptReplica means that some or all of a replica's stored data is unusable.

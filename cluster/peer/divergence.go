@@ -71,12 +71,11 @@ func (t *Transport) checkHistory(request *raft.AppendEntriesRequest) error {
 	if applied.contradicts(theirs) {
 		return t.diverged(applied.index)
 	}
-	if t.discardsCommitted(request) {
-		// Compaction may have removed messages from before the snapshot that only the discarded entries had settled.
-		if t.bodies.Load() != nil && r.Stats()["last_snapshot_index"] != "0" {
-			return t.resynchronize()
+	if from := t.replacesCommitted(request); from > 0 {
+		if err := t.all.cfg.Replacing(t.group, from); err != nil {
+			t.divergence.compared.Store(false)
+			return err
 		}
-		t.all.cfg.Diverged(t.group, false)
 	}
 	if applied.term == request.Term { // this leader has replaced whatever it had to
 		t.divergence.compared.Store(true)
@@ -113,25 +112,20 @@ func (t *Transport) diverged(applied uint64) error {
 		What:  fmt.Sprintf("this node had applied entries of %s, up to index %d, that the leader lacks, so it resynchronizes its replica", groupName(t.group), applied),
 		Loss:  lossOf(t.group) + " after the moment that the other replicas went back to",
 	})
-	return t.resynchronize()
-}
-
-// resynchronize cuts the replica off, so that it acknowledges nothing more, and has it replaced.
-func (t *Transport) resynchronize() error {
 	if t.ctx.Err() == nil {
-		t.Close()
-		t.all.cfg.Diverged(t.group, true)
+		t.Close() // the replica must acknowledge nothing more
+		t.all.cfg.Diverged(t.group)
 	}
 	return errDiverged
 }
 
-// discardsCommitted reports whether a request replaces entries that may have been committed before the replica was opened. A restarted
+// replacesCommitted returns the index from which a request replaces entries that an earlier process may have applied, or 0. A restarted
 // replica does not know its commit index. An ordinary leader has all committed entries, so only a leader counts whose term was taken from
 // the clock after the entries were written. That leader was elected by restarted nodes.
-func (t *Transport) discardsCommitted(request *raft.AppendEntriesRequest) bool {
+func (t *Transport) replacesCommitted(request *raft.AppendEntriesRequest) uint64 {
 	end := t.divergence.opened
 	if t.divergence.compared.Load() || request.PrevLogTerm > end.term {
-		return false // Raft goes back to an earlier entry
+		return 0 // Raft goes back to an earlier entry
 	}
 	var replacing *raft.Log
 	for _, e := range request.Entries {
@@ -140,18 +134,18 @@ func (t *Transport) discardsCommitted(request *raft.AppendEntriesRequest) bool {
 		}
 	}
 	if replacing == nil && nearest(request, end.index) != end {
-		return false
+		return 0
 	}
 	if t.divergence.compared.Swap(true) || replacing == nil || replacing.Index > end.index {
-		return false
+		return 0
 	}
 	if replacing.Term <= end.term+2 { // no term was skipped, which the time does not show in the first seconds after a skip
-		return false
+		return 0
 	}
 	var first, last raft.Log
 	if t.entries.GetLog(replacing.Index, &first) != nil || t.entries.GetLog(end.index, &last) != nil || last.Term != end.term ||
-		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= termFloor(last.AppendedAt) {
-		return false
+		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= TermFloor(last.AppendedAt) {
+		return 0
 	}
 	if first.Index < last.Index { // a crash often leaves one entry that was never committed
 		t.all.cfg.Reverts.Note(revert.Event{
@@ -161,7 +155,7 @@ func (t *Transport) discardsCommitted(request *raft.AppendEntriesRequest) bool {
 				lossOf(t.group), first.AppendedAt.UTC().Format(time.RFC3339), last.AppendedAt.UTC().Format(time.RFC3339)),
 		})
 	}
-	return true
+	return replacing.Index
 }
 
 // checkFollower notices that a follower has come back with a shorter log than it had acknowledged to this leader.

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,9 +32,9 @@ var (
 	errAbstains    = status.Error(codes.FailedPrecondition, "the node's disk is newer than those that its cluster has continued from; it lets the other voters elect a leader first")
 )
 
-// termFloor is lineage.Floor for the terms of one recovery epoch, which have only 32 bits. It counts half seconds since 1990. That lasts
+// TermFloor is lineage.Floor for the terms of one recovery epoch, which have only 32 bits. It counts half seconds since 1990. That lasts
 // until 2057, and is faster than a group holds elections. After that, it still leaves room for ordinary terms.
-func termFloor(at time.Time) uint64 {
+func TermFloor(at time.Time) uint64 {
 	ticks := at.Sub(time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)) / (time.Second / 2)
 	return uint64(min(max(ticks, 0), 1<<recoveryEpochShift-1<<26))
 }
@@ -64,16 +65,23 @@ func (t *Transport) noteJoined(term uint64) {
 // objection returns the response of a running voter that refuses a pre-vote, or nil if the election may go on.
 func (t *Transport) objection(request *pb.RaftVoteRequest) (refusal *pb.RaftVoteAnswer, err error) {
 	r := t.raft.Load()
-	switch waited := t.first.heldBack.at.Load(); {
-	case t.abstains():
+	if t.abstains() {
 		return nil, errAbstains
-	case r == nil, t.first.joined.Load(), waited != nil && time.Since(*waited) >= electionPatience:
+	}
+	if r == nil || t.first.joined.Load() {
 		return nil, nil
 	}
-	for _, id := range t.voters(r) {
-		if c := t.all.cfg.Conns.find(id); id == t.all.cfg.Identity.ServerID || c == nil || !c.link.healthy() {
-			continue
-		}
+	voters := t.voters(r)
+	running := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
+		c := t.all.cfg.Conns.find(id)
+		return id == t.all.cfg.Identity.ServerID || c == nil || !c.link.healthy()
+	})
+	if 1+len(running) <= len(voters)/2 { // no voter can win yet, so the wait has not begun
+		t.first.heldBack.at.Store(nil)
+	} else if waited := t.first.heldBack.at.Load(); waited != nil && time.Since(*waited) >= electionPatience {
+		return nil, nil
+	}
+	for _, id := range running {
 		a, err := t.vote(raft.ServerID(id), request)
 		if a.GetGranted() || (err != nil && t.absent(id, err)) {
 			continue
@@ -104,7 +112,7 @@ func (t *Transport) requiredTerm(term uint64) uint64 {
 	if t.first.joined.Load() || term >= base+t.first.floor {
 		return 0
 	}
-	return base + max(t.first.floor, termFloor(time.Now()))
+	return base + max(t.first.floor, TermFloor(time.Now()))
 }
 
 // raiseTerm repeats this candidate's election in a term above the given one. Raft has no call for that, but it adopts the term of any vote

@@ -20,7 +20,7 @@ import (
 type divergences struct {
 	*revert.Record
 	mu     sync.Mutex
-	resync []bool
+	resync []bool // true for each call of Diverged, and false for Replacing
 }
 
 func newDivergences() *divergences {
@@ -29,10 +29,15 @@ func newDivergences() *divergences {
 
 func (d *divergences) option(_ *Identity, sc *ServerConfig, _ *ConnsConfig, tc *TransportsConfig) {
 	sc.Reverts, tc.Reverts = d.Record, d.Record
-	tc.Diverged = func(_ uint64, resync bool) {
+	note := func(resync bool) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.resync = append(d.resync, resync)
+	}
+	tc.Diverged = func(uint64) { note(true) }
+	tc.Replacing = func(uint64, uint64) error {
+		note(false)
+		return nil
 	}
 }
 
@@ -46,12 +51,14 @@ func (d *divergences) want(t *testing.T, resync []bool, causes ...string) {
 		got = append(got, e.Cause)
 	}
 	if !slices.Equal(d.resync, resync) || !slices.Equal(got, causes) {
-		t.Errorf("calls of Diverged = %v and events = %v, want %v and %v", d.resync, got, resync, causes)
+		t.Errorf("calls = %v and events = %v, want %v and %v", d.resync, got, resync, causes)
 	}
 }
 
 // diskWith returns a replica's store that has the first configuration, and one command for each of the terms.
-func diskWith(t *testing.T, terms ...uint64) *raft.InmemStore {
+func diskWith(t *testing.T, terms ...uint64) *raft.InmemStore { return diskOf(t, voters, terms...) }
+
+func diskOf(t *testing.T, voters []string, terms ...uint64) *raft.InmemStore {
 	var conf raft.Configuration
 	for _, v := range voters {
 		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(v), Address: raft.ServerAddress(v)})
@@ -194,6 +201,34 @@ func TestRestartedNodesElectTheLongestLogUnlessItAbstains(t *testing.T) {
 	}
 }
 
+// The node with the longest log waits for a majority for longer than electionPatience.
+func TestACandidateStillDefersWhenTheMajorityArrivesLate(t *testing.T) {
+	five := []string{"a@1", "b@1", "c@1", "d@1", "e@1"}
+	for range 10 {
+		bubble(t, func(t *testing.T) {
+			network := memconn.New()
+			var members []*member
+			start := func(id string, entries int) {
+				n := startNode(t, network, id, 9)
+				for _, other := range five {
+					_, err := n.conns.Conn(other)
+					must(t, err)
+				}
+				store := diskOf(t, five, []uint64{2, 2}[:entries]...)
+				members = append(members, startMember(t, n, 1, five, store))
+			}
+			start("a@1", 2)
+			start("b@1", 1)
+			time.Sleep(3 * electionPatience)
+			start("c@1", 1)
+			start("d@1", 1)
+			if got := awaitElected(t, members...); got != members[0] {
+				t.Errorf("%s was elected, want a@1", got.id)
+			}
+		})
+	}
+}
+
 func TestARevertedFollowerIsReportedAndCausesNoElection(t *testing.T) {
 	for _, reverted := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
@@ -245,10 +280,10 @@ func TestANodeThatHasForgottenItsPreviousRunIsReported(t *testing.T) {
 
 func TestTheTermFloorStaysInItsRecoveryEpoch(t *testing.T) {
 	now := time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)
-	if a, b := termFloor(now), termFloor(now.Add(time.Second)); b != a+2 {
+	if a, b := TermFloor(now), TermFloor(now.Add(time.Second)); b != a+2 {
 		t.Errorf("the floor rose from %d to %d in a second, want by 2", a, b)
 	}
-	if early, late := termFloor(time.Time{}), termFloor(now.AddDate(500, 0, 0)); early != 0 || RecoveryEpochOf(late+1e6) != 0 {
+	if early, late := TermFloor(time.Time{}), TermFloor(now.AddDate(500, 0, 0)); early != 0 || RecoveryEpochOf(late+1e6) != 0 {
 		t.Errorf("floors of wrong clocks = %d and %d, want 0 and one that leaves room for elections", early, late)
 	}
 }

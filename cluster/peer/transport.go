@@ -55,7 +55,7 @@ func newTransport(all *Transports, group uint64) *Transport {
 		ctx:      ctx, cancel: cancel,
 		progress:  progress{peers: make(map[string]Progress)},
 		voteDelay: voteDelay{until: time.Now().Add(all.cfg.Lease)},
-		first:     firstElection{floor: termFloor(time.Now())},
+		first:     firstElection{floor: TermFloor(time.Now())},
 	}
 	t.first.joined.Store(all.cfg.Identity.Epoch <= 1) // the first process of a data directory
 	return t

@@ -46,10 +46,12 @@ type TransportsConfig struct {
 
 	// Lineage, if set, returns the last command that a group's local replica has applied, and whether its history has an earlier one.
 	Lineage func(group uint64, earlier lineage.Point) (last lineage.Point, contained bool)
-	// Diverged, if set, is called when a leader lacks entries of the local replica that may have been committed. If resync is set, the
-	// transport is closed, and the replica must be resynchronized. Otherwise Raft replaces the entries. The meta group is group 0.
-	Diverged func(group uint64, resync bool)
-	Reverts  *revert.Record
+	// Diverged, if set, is called when a leader lacks an entry that the local replica has applied. The transport is closed, and the replica
+	// must be resynchronized. The meta group is group 0.
+	Diverged func(group uint64)
+	// Replacing, if set, is called before a leader replaces the entries from an index, if an earlier process may have applied them.
+	Replacing func(group, from uint64) error
+	Reverts   *revert.Record
 }
 
 // Transports holds a node's Raft transports, one per group. ServerIDs serve as Raft addresses.
@@ -89,7 +91,10 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 		cfg.Lineage = func(uint64, lineage.Point) (lineage.Point, bool) { return lineage.Point{}, true }
 	}
 	if cfg.Diverged == nil {
-		cfg.Diverged = func(uint64, bool) {}
+		cfg.Diverged = func(uint64) {}
+	}
+	if cfg.Replacing == nil {
+		cfg.Replacing = func(uint64, uint64) error { return nil }
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

@@ -228,7 +228,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 	b.cluster.Flags = nodestate.NewFlags(b.conns.BroadcastAlarms, func() stall.State { return b.disk.State() })
 	b.cluster.Transports, err = peer.NewTransports(peer.TransportsConfig{
 		Identity: identity, Conns: b.conns, Lease: lease, Alarms: b.onPeerAlarms, SnapshotRate: b.cfg.SnapshotRate, Logger: b.cfg.Logger,
-		Memory: b.memory.Budget, Lineage: b.lineageOf, Diverged: b.onDivergence, Reverts: b.cluster.Reverts,
+		Memory: b.memory.Budget, Lineage: b.lineageOf, Diverged: b.onDivergence, Replacing: b.onReplacing, Reverts: b.cluster.Reverts,
 		Comes: func(id uint64) bool {
 			g, known := b.cluster.Meta.Group(id)
 			return known && g.Hosts(b.cluster.Self.Node) && b.cluster.Host.IsOpening(id)

@@ -14,33 +14,38 @@ func (b *builder) lineageOf(group uint64, earlier lineage.Point) (last lineage.P
 	if group == metaGroup {
 		return b.cluster.Meta.Mirror().Lineage(earlier)
 	}
-	if g, open := b.cluster.Host.Group(group); open {
-		g.Locked(func(s *queue.State) { last, contained = s.Lineage().Last(), s.Lineage().Contains(earlier) })
+	g, open := b.cluster.Host.Group(group)
+	if !open { // a replica that is being opened or closed contradicts nothing
+		return last, true
 	}
+	g.Locked(func(s *queue.State) { last, contained = s.Lineage().Last(), s.Lineage().Contains(earlier) })
 	return last, contained
 }
 
 // onDivergence implements peer.TransportsConfig.Diverged.
-func (b *builder) onDivergence(group uint64, resync bool) {
-	restart := false
-	switch {
-	case group == metaGroup && resync:
-		if err := b.stores.DiscardMeta(); err != nil { // the next start finds the divergence again
-			b.cfg.Logger.Error("cannot mark the meta group's replica for resynchronization", "error", err)
-		}
-		restart = true // the store can be replaced only at a start
-	case group == metaGroup:
-		b.cluster.Transports.Abstain()
-	case resync:
+func (b *builder) onDivergence(group uint64) {
+	restart := true // the meta group's store can be replaced only at a start
+	if group != metaGroup {
 		// If the replica has served in this process, its consumers may hold messages whose numbers now belong to other messages.
 		g, open := b.cluster.Host.Group(group)
 		restart = open && g.Stats().Committed > 0
 		if err := b.cluster.Host.Rebuild(group, errDiverged); err != nil {
 			b.cfg.Logger.Error("replica did not stop cleanly", "group", group, "error", err)
 		}
+	} else if err := b.stores.DiscardMeta(); err != nil { // the next start finds the divergence again
+		b.cfg.Logger.Error("cannot mark the meta group's replica for resynchronization", "error", err)
 	}
 	if restart {
 		b.diverged.Store(true)
 		b.halt()
 	}
+}
+
+// onReplacing implements peer.TransportsConfig.Replacing.
+func (b *builder) onReplacing(group, from uint64) error {
+	if group != metaGroup {
+		return b.cluster.Host.VerifyBodies(group, from)
+	}
+	b.cluster.Transports.Abstain()
+	return nil
 }
