@@ -71,7 +71,7 @@ func (r *reconciler) orphans() (list []health.Orphan) {
 		r.log.Locked(func(s *queue.State) {
 			for _, id := range part {
 				q := cmp.Or(s.Queue(id), s.Queue(queue.CopyID(id)))
-				if q == nil || q.Messages()+q.Scheduled()+q.PendingDeadLetters() == 0 {
+				if q == nil || storedMessages(q) == 0 {
 					continue
 				}
 				move, _ := s.Relocation(id)
@@ -82,11 +82,15 @@ func (r *reconciler) orphans() (list []health.Orphan) {
 	return list
 }
 
+func storedMessages(q *queue.Queue) uint64 {
+	return q.Messages() + q.Scheduled() + q.PendingDeadLetters()
+}
+
 func describeOrphan(id queue.ID, group uint64, q *queue.Queue, isCopy bool) health.Orphan {
 	s := q.Settings()
 	o := health.Orphan{
 		ID: uint64(id), Group: group, VHost: s.VHost, Name: s.Name, Type: "classic", Copy: isCopy,
-		Messages: q.Messages() + q.Scheduled() + q.PendingDeadLetters(),
+		Messages: storedMessages(q),
 	}
 	switch {
 	case s.Stream:

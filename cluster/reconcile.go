@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/tick"
@@ -349,6 +350,7 @@ func (d *definition) differsFrom(q *queue.Queue) bool {
 // compare calls visit with the definition and the state of each queue, while the group's state is locked. q is nil for a missing queue.
 func (r *reconciler) compare(queues []queue.ID, visit func(id queue.ID, want *definition, q *queue.Queue)) {
 	wanted := make([]definition, min(len(queues), compareAtOnce))
+	forwards := r.group != TransientGroup && r.meta.Level() >= level.Seventh
 	for part := range slices.Chunk(queues, compareAtOnce) {
 		r.meta.View(func(t *topology.Topology) {
 			for i, id := range part {
@@ -361,8 +363,12 @@ func (r *reconciler) compare(queues []queue.ID, visit func(id queue.ID, want *de
 		})
 		r.log.Locked(func(s *queue.State) {
 			for i, id := range part {
-				if move, moved := s.Relocation(id); !moved || (move.Phase.Serves() && !wanted[i].elsewhere) { // the rest is the relocator's
-					visit(id, &wanted[i], s.Queue(id))
+				q := s.Queue(id)
+				switch move, moved := s.Relocation(id); {
+				case forwards && wanted[i].elsewhere && q != nil && (moved || storedMessages(q) > 0):
+					r.relocator.note(id) // the definitions may lack the move that has left the queue here
+				case !moved || (move.Phase.Serves() && !wanted[i].elsewhere): // the rest is the relocator's
+					visit(id, &wanted[i], q)
 				}
 			}
 		})

@@ -210,8 +210,9 @@ func (l *relocator) next(id queue.ID) (step func(context.Context) error, backgro
 	later := func(repair func(context.Context, moveState) error) (func(context.Context) error, bool) {
 		return func(ctx context.Context) error { return repair(ctx, m) }, true
 	}
+	stray := m.proves && m.exists && m.home != r.group // even without a move, as after the recovery of an orphan
 	switch {
-	case r.group == TransientGroup, !m.recorded && m.number == 0:
+	case r.group == TransientGroup, !m.recorded && m.number == 0 && !stray:
 	case m.home == 0 && m.exists: // the reconciler deletes a queue that the group serves
 	case m.home == 0 && m.orphan:
 	case m.home == 0 && !m.allocated:

@@ -143,10 +143,15 @@ func (p moveRepair) leaveUnproven(ctx context.Context, m moveState) error {
 // isAnotherQueue reports whether the definitions have issued a queue's ID again, as restored ones did below level 7.
 func (p moveRepair) isAnotherQueue(id queue.ID) (yes bool) {
 	want, _ := currentSettings(p.r.meta, id)
+	renamed := false
+	p.r.meta.View(func(t *topology.Topology) {
+		q := t.QueueByID(id)
+		renamed = q != nil && q.Move().Recovered
+	})
 	p.r.log.Locked(func(s *queue.State) {
 		for _, q := range []*queue.Queue{s.Queue(id), s.Queue(queue.CopyID(id))} {
 			if q != nil && q.Settings().Name != "" {
-				yes = q.Settings().VHost != want.Settings.VHost || q.Settings().Name != want.Settings.Name
+				yes = q.Settings().VHost != want.Settings.VHost || (q.Settings().Name != want.Settings.Name && !renamed)
 			}
 		}
 	})

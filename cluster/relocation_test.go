@@ -408,3 +408,30 @@ func TestAHeldQueueThatTheDefinitionsHaveLostIsKept(t *testing.T) {
 		}
 	})
 }
+
+// The meta group has lost the declaration, and the source of a move has lost the move.
+func TestARecoveredOrphanGetsTheMessagesOfBothItsGroups(t *testing.T) {
+	history := recordMoves(t, level.Seventh, 1)
+	for _, source := range slices.Compact(slices.Clone(history.moments[1]))[:3] { // before the hold
+		for _, chosen := range []uint64{1, 2} {
+			synctest.Test(t, func(t *testing.T) {
+				c := history.restore(t, [...]int{0, source, len(history.batches[2]), 1})
+				c.t.SkipCounters(func(n uint64) uint64 { return n + 100 })
+				c.t.SkipIDs(true)
+				want := slices.Concat(c.bodies(1, movedQueue), c.bodies(2, movedQueue))
+				c.lead(1)
+				c.lead(2)
+				time.Sleep(time.Minute)
+				c.define(topology.RecoverQueue{Queue: topology.Queue{ID: movedQueue, VHost: "/", Name: "found", Group: chosen}})
+				time.Sleep(time.Minute)
+				got, left := c.bodies(chosen, movedQueue), c.bodies(3-chosen, movedQueue)
+				if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) || len(left) > 0 {
+					t.Errorf("source with %d entries: group %d has %q, want %q; the other group has %q", source, chosen, got, want, left)
+				}
+				if events := c.reverts.Events(); len(events) != 1 || events[0].Cause != "queue_in_two_groups" {
+					t.Errorf("source with %d entries, group %d: the reports are %+v", source, chosen, events)
+				}
+			})
+		}
+	}
+}

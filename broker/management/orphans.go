@@ -2,6 +2,7 @@ package management
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -53,13 +54,17 @@ func (s *orphanAPI) recover(w http.ResponseWriter, r *http.Request, p api.Params
 
 // find asks the leaders for an orphan. Its messages must stay in their virtual host.
 func (s *orphanAPI) find(ctx context.Context, id uint64, vhost string) (health.Orphan, error) {
-	all := s.queueGroups.assess(s.queueGroups.clusterViews(ctx)).Orphans()
+	cluster := s.queueGroups.assess(s.queueGroups.clusterViews(ctx))
+	all := cluster.Orphans()
 	i := slices.IndexFunc(all, func(o health.Orphan) bool { return o.ID == id })
 	switch {
 	case i < 0:
 		return health.Orphan{}, api.NotFound(fmt.Sprintf("no leader of a queue group reports an orphaned queue with the ID %d; run warrenctl doctor", id))
 	case all[i].VHost != "" && all[i].VHost != vhost:
 		return health.Orphan{}, api.BadRequest(fmt.Sprintf("the orphaned queue belongs to vhost '%s'; recover it there, and add that virtual host first if it is missing", all[i].VHost))
+	case cluster.MayHideQueue(&all[i]):
+		return health.Orphan{}, api.Unavailable(errors.New("only the copy of an unfinished move was found, and a queue group without a leader " +
+			"may have the complete queue; run warrenctl doctor, and try again when all groups have leaders"))
 	}
 	return all[i], nil
 }

@@ -364,7 +364,7 @@ const (
 	flagAside
 	flagMove    // a QueueMove follows the flags
 	flagArrival // its Arrival follows the QueueMove
-	flagsKnown
+	flagRecovered
 )
 
 func (w *writer) queueFlags(q *Queue) {
@@ -391,6 +391,9 @@ func (w *writer) queueFlags(q *Queue) {
 	if q.move.Arrival > 0 {
 		flags |= flagArrival
 	}
+	if q.move.Recovered {
+		flags |= flagRecovered
+	}
 	w.byte(flags | flagMove)
 	if w.move(q.move); q.move.Arrival > 0 {
 		w.uint(q.move.Arrival)
@@ -399,7 +402,7 @@ func (w *writer) queueFlags(q *Queue) {
 
 func (r *reader) queueFlags(q *Queue) {
 	flags := r.byte()
-	if flags >= flagsKnown || flags&(flagMove|flagArrival) == flagArrival {
+	if flags&flagMove == 0 && flags&(flagArrival|flagRecovered) != 0 {
 		r.fail("unknown flag of a queue")
 	}
 	q.AutoDelete, q.Paused = flags&flagAutoDelete != 0, flags&flagPaused != 0
@@ -409,6 +412,7 @@ func (r *reader) queueFlags(q *Queue) {
 		if q.move = r.move(); flags&flagArrival != 0 {
 			q.move.Arrival = r.number()
 		}
+		q.move.Recovered = flags&flagRecovered != 0
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // maxMoveText limits the stored reason and failure of a move.
 const maxMoveText = 512
 
-// QueueMove describes a queue's latest move between queue groups. It is zero if the queue has never been asked to move.
+// QueueMove describes a queue's latest move between queue groups. Number is 0 if the queue has never been asked to move.
 type QueueMove struct {
 	Number   uint64 // increases with each move of the queue, including those that fail
 	Arrival  uint64 // the number of the move that brought the queue to its group; 0 if there was none since level 7
@@ -23,6 +23,8 @@ type QueueMove struct {
 	Pinned   bool   // an operator has chosen the queue's group, so balancing leaves the queue there
 	Reason   string // why the move was started
 	Failure  string // why the move has ended with the queue in From
+
+	Recovered bool // RecoverQueue has declared the queue, so other groups may still have it under another name
 
 	Copied, Total uint64 // the latest report of the progress, in bytes
 
@@ -122,7 +124,7 @@ func (t *Topology) beginMove(c BeginMove) (Result, error) {
 	}
 	q = t.setMove(q, q.Group, QueueMove{
 		Number: max(m.Number+1, c.Floor), Arrival: m.Arrival, From: c.From, To: c.To, Active: true,
-		Pinned: c.Pinned, Reason: shortened(c.Reason), wasPinned: m.Pinned,
+		Pinned: c.Pinned, Reason: shortened(c.Reason), wasPinned: m.Pinned, Recovered: m.Recovered,
 	})
 	return Result{Queue: q, Changes: []Change{{Kind: QueueMoved, VHost: q.VHost, Queue: q}}}, nil
 }
@@ -161,7 +163,7 @@ func (t *Topology) endMove(c EndMove) (r Result, err error) {
 	if group != q.Group && t.level >= level.Seventh {
 		m.Arrival = m.Number
 	}
-	m.wasPinned = false
+	m.wasPinned, m.Recovered = false, q.Move().Recovered
 	r.Queue = t.setMove(q, group, m)
 	if group != q.Group {
 		t.revisions++

@@ -81,7 +81,7 @@ func (s *skips) replace(i, j int, with ...idRange) {
 func (t *Topology) recoverQueue(c RecoverQueue) (Result, error) {
 	q := Queue{
 		ID: c.Queue.ID, VHost: c.Queue.VHost, Name: c.Queue.Name, Durable: true, Arguments: c.Queue.Arguments, Group: c.Queue.Group,
-		User: c.Queue.User, sinceLevel3: true, sinceLevel4: true,
+		User: c.Queue.User, sinceLevel3: true, sinceLevel4: true, move: &QueueMove{Recovered: true},
 	}
 	v, err := t.vhost(q.VHost)
 	if err := cmp.Or(t.RequireLevel(level.Seventh, "recovering an orphaned queue"), err, checkNewQueue(&q, false, t.level)); err != nil {

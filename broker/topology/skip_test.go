@@ -84,6 +84,14 @@ func TestRecoverQueueTakesOnlyASkippedIDAndAnUnusedName(t *testing.T) {
 	if err := recoverAs(5, "/", "q"); err != nil || top.Queue("/", "q") != top.QueueByID(5) || top.QueueByID(5).Group != 3 {
 		t.Fatalf("%v, and the queue is %+v", err, top.Queue("/", "q"))
 	}
+	for _, c := range []Command{BeginMove{ID: 5, From: 3, To: 4}, EndMove{ID: 5, Number: 9, Group: 3}} {
+		if _, err := top.Apply(c); err != nil {
+			t.Fatal(err)
+		}
+		if restored, err := RestoreTopology(top.AppendSnapshot(nil)); err != nil || !restored.QueueByID(5).Move().Recovered {
+			t.Fatalf("after %T, a snapshot does not mark the queue as recovered: %v", c, err)
+		}
+	}
 	if _, err := top.Apply(DeleteQueue{VHost: "/", Name: "q"}); err != nil || top.Skipped(5) || !top.Skipped(4) || !top.Skipped(6) {
 		t.Errorf("after the deletion (%v), the skipped IDs are %v", err, top.skips.ranges)
 	}

@@ -33,3 +33,8 @@ func (c *Cluster) Orphans() (list []Orphan) {
 	}
 	return list
 }
+
+// MayHideQueue reports whether an orphan is only a copy, and a group without a leader may have the complete queue.
+func (c *Cluster) MayHideQueue(o *Orphan) bool {
+	return o.Copy && len(c.groupsWhere((*Group).leaderless)) > 0
+}

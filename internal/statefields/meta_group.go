@@ -46,7 +46,7 @@ var metaGroup = declarations{
 		stored("Serial").notIn(Backup, "a restore declares the exchange again"),
 		derived("alternate hasAlternate deduplication"),
 	},
-	"topology.QueueMove": {stored("Number Arrival From To Active Pinned Reason Failure Copied Total wasPinned")},
+	"topology.QueueMove": {stored("Number Arrival From To Active Pinned Reason Failure Recovered Copied Total wasPinned")},
 	"topology.Queue": {
 		stored("ID VHost Name Durable AutoDelete Arguments User Paused Delays Keeps sinceLevel3 sinceLevel4"),
 		stored("Group move").notIn(Backup|Standby, "each cluster places its own queues"),
