@@ -122,7 +122,9 @@ func (h *Host) storedSegments(group uint64) (list []queue.Segment, err error) {
 		return list, nil
 	}
 	if h.CorruptReplicas()[group] == nil {
-		return nil, errors.New("the node has no replica of the queue group")
+		if kept, err := h.awaitsRemoval(group); !kept || err != nil {
+			return nil, errors.Join(errors.New("the node has no replica of the queue group"), err)
+		}
 	}
 	snapshots, err := h.cfg.Snapshots(group)
 	if err != nil {

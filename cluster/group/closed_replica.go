@@ -17,7 +17,7 @@ import (
 // plus the log up to the first unusable entry. Normally a corrupt replica must not vote, since it may have lost entries that it
 // acknowledged. That rule does not apply here, because a new recovery epoch does not rely on earlier votes or acknowledgements.
 
-// ClosedReplica asks a node how much of its corrupt replica is still readable. The node may be local or remote.
+// ClosedReplica asks a node how much of its corrupt or discarded replica is still readable. The node may be local or remote.
 func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
 	if serverID == h.cfg.Self {
 		return h.inspectClosed(group)
@@ -39,8 +39,11 @@ func (s repairServer) Closed(_ context.Context, request *pb.RepairClosedRequest)
 }
 
 func (h *Host) inspectClosed(id uint64) (peer.ClosedReplica, error) {
-	if h.CorruptReplicas()[id] == nil {
-		return peer.ClosedReplica{}, nil
+	corrupt := h.CorruptReplicas()[id] != nil
+	if !corrupt {
+		if kept, err := h.awaitsRemoval(id); !kept || err != nil {
+			return peer.ClosedReplica{}, err
+		}
 	}
 	h.mu.Lock()
 	failedBefore := h.salvaged[id]
@@ -49,7 +52,26 @@ func (h *Host) inspectClosed(id uint64) (peer.ClosedReplica, error) {
 	if failedBefore || errors.Is(err, log.ErrCorrupt) || errors.Is(err, errSnapshot) {
 		return peer.ClosedReplica{Corrupt: true}, nil
 	}
+	c.Corrupt = corrupt
 	return c, err
+}
+
+// awaitsRemoval reports whether a replica is closed because it is not assigned to this node, and no leader has allowed it to delete its data.
+// It may be the only replica, if the meta group has gone back to before the assignment.
+func (h *Host) awaitsRemoval(id uint64) (bool, error) {
+	h.mu.Lock()
+	l := h.discarding[id]
+	unassigned := l != nil && l.cause == nil && l.closed
+	h.mu.Unlock()
+	if !unassigned {
+		return false, nil
+	}
+	stable, err := h.cfg.Stable(id)
+	if err != nil {
+		return false, err
+	}
+	step, err := storedNumber(stable, keyDiscardStep)
+	return step == stepMarked, err
 }
 
 func (h *Host) readablePart(id uint64) (c peer.ClosedReplica, err error) {
@@ -75,7 +97,7 @@ func (h *Host) readablePart(id uint64) (c peer.ClosedReplica, err error) {
 			return c, err
 		}
 	}
-	c = peer.ClosedReplica{Corrupt: true, ReadableIndex: snapshot.Index, ReadableTerm: snapshot.Term, LastIndex: max(last, snapshot.Index)}
+	c = peer.ClosedReplica{ReadableIndex: snapshot.Index, ReadableTerm: snapshot.Term, LastIndex: max(last, snapshot.Index)}
 	for c.ReadableIndex < last {
 		e, err := readOrReconstruct(entries, c.ReadableIndex+1)
 		if errors.Is(err, log.ErrCorruptRecord) {

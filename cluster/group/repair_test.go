@@ -290,3 +290,23 @@ func TestForcedRecoveryKeepsReadableEntriesOfClosedReplica(t *testing.T) {
 		})
 	}
 }
+
+// A meta group that has gone back in time does not assign the only replica to its node.
+func TestADiscardedReplicaThatNoLeaderHasRemovedCanBeTheRecoverySource(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		ps, _ := repairWorld(t, w, three[0])
+		p := ps[0]
+		must(t, p.host.Discard(theGroup))
+		time.Sleep(time.Minute)
+		c, err := p.host.ClosedReplica(t.Context(), p.id, theGroup)
+		if err != nil || c.Corrupt || c.ReadableIndex == 0 || c.LastIndex != c.ReadableIndex {
+			t.Fatalf("closed replica: %+v, %v", c, err)
+		}
+		w.live(RecoveryEpoch{Number: 1, Heir: p.id}, p)
+		w.check(p.host.Ensure(theGroup, nil))
+		awaitLeading(t, ps)
+		p.host.rebuilt.Store(0)
+		wantAllBut(t, ps)
+	})
+}

@@ -74,7 +74,7 @@ type Config struct {
 	LastGroup uint64          // the highest ID of a queue group on this node's disk
 	// Replica queries the status of a queue group's replica on the given node. If Replica is nil, forced recovery is unavailable.
 	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
-	// ClosedReplica asks a node how much of its corrupt replica is still readable. If ClosedReplica is nil, corrupt replicas
+	// ClosedReplica asks a node how much of its closed replica is still readable. If ClosedReplica is nil, closed replicas
 	// are never used as a recovery source.
 	ClosedReplica func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
 	// SegmentGaps asks a node which segment files its replica lacks. If SegmentGaps is nil, every replica counts as complete.

@@ -116,8 +116,10 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Recover
 		switch {
 		case e.err != nil && !gone:
 			return r, fmt.Errorf("node %s is running but did not report the state of its replica of queue group %d: %w", id, g.ID, e.err)
-		case gone && slices.Contains(g.Replicas, id):
-			r.Missing = append(r.Missing, id)
+		case gone:
+			if slices.Contains(g.Replicas, id) {
+				r.Missing = append(r.Missing, id)
+			}
 			if !errors.Is(e.err, ErrNotRunning) {
 				closed = append(closed, id)
 			}
@@ -129,20 +131,25 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Recover
 			longest = append(longest, id)
 		}
 	}
-	if len(r.Missing) < (len(g.Replicas)+1)/2 {
+	// Empty replicas elect no leader. They are all that a group has if the meta group has gone back to before a move of its replicas.
+	hasMajority := len(r.Missing) < (len(g.Replicas)+1)/2
+	if hasMajority && r.Heir != "" {
 		return r, ErrNotLost
 	}
 	r, err := gr.considerClosed(ctx, r, most, closed)
+	if err == nil && hasMajority && r.Heir == "" {
+		return r, ErrNotLost
+	}
 	if err != nil || r.Heir == "" {
 		return r, err
 	}
-	if !slices.Contains(longest, r.Heir) { // a corrupt replica has the longest log
+	if !slices.Contains(longest, r.Heir) { // a closed replica has the longest log
 		longest = []string{r.Heir}
 	}
 	return gr.considerSegments(ctx, r, longest)
 }
 
-// considerClosed adds the corrupt replicas on the given nodes to a recovery plan. A corrupt replica becomes the recovery
+// considerClosed adds the corrupt and discarded replicas on the given nodes to a recovery plan. Such a replica becomes the recovery
 // source if the readable part of its log is longer than every log seen so far.
 func (gr *groupRecovery) considerClosed(ctx context.Context, r RecoveryPlan, most peer.Replica, nodes []string) (RecoveryPlan, error) {
 	if gr.cfg.ClosedReplica == nil {
@@ -157,6 +164,9 @@ func (gr *groupRecovery) considerClosed(ctx context.Context, r RecoveryPlan, mos
 		}
 		if c.Corrupt {
 			r.Corrupt = append(r.Corrupt, id)
+		}
+		if epoch := peer.RecoveryEpochOf(c.ReadableTerm); epoch > r.epoch && gr.local.Level() >= level.Seventh {
+			r.epoch = epoch
 		}
 		if readable := (peer.Replica{LastTerm: c.ReadableTerm, Last: c.ReadableIndex}); longer(readable, most) {
 			most, r.Heir, r.UnreadableEntries = readable, id, c.LastIndex-c.ReadableIndex

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -122,4 +123,38 @@ func TestForcedRecoveryChoosesACorruptReplicaIfItHasTheMostReadableEntries(t *te
 	if _, err := m.considerClosed(t.Context(), RecoveryPlan{}, peer.Replica{}, []string{"silent"}); err == nil {
 		t.Error("a node that did not respond was taken to have nothing")
 	}
+}
+
+// The meta group has gone back to before the only replica moved from c to b.
+func TestForcedRecoveryFindsAClosedReplicaOnAnyNode(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		nodes := c.addAll(func(cfg *Config) {
+			cfg.Replica = func(_ context.Context, id string, _ uint64) (peer.Replica, error) {
+				if strings.HasPrefix(id, "c") {
+					return peer.Replica{State: "follower"}, nil
+				}
+				return peer.Replica{}, errReplicaClosed
+			}
+			cfg.ClosedReplica = func(_ context.Context, id string, _ uint64) (closed peer.ClosedReplica, _ error) {
+				if strings.HasPrefix(id, "b") {
+					closed = peer.ClosedReplica{ReadableTerm: peer.FirstTerm(2), ReadableIndex: 8, LastIndex: 8}
+				}
+				return closed, nil
+			}
+		}, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		m, group := nodes[0].running(), nodes[2].groupOfSize(t, 1, "q")
+		for _, state := range []string{"empty", "down"} {
+			if time.Sleep(time.Minute); state == "down" {
+				nodes[2].stop()
+				time.Sleep(time.Minute)
+			}
+			lost, err := m.Lost(t.Context())
+			i := slices.IndexFunc(lost, func(r RecoveryPlan) bool { return r.Group == group })
+			if err != nil || i < 0 || lost[i].Heir != nodes[1].id() || lost[i].epoch != 2 {
+				t.Errorf("the listed replica is %s: the plans are %+v, %v", state, lost, err)
+			}
+		}
+	})
 }

@@ -112,3 +112,39 @@ func TestAQueueThatMovedToALostGroupKeepsItsMessages(t *testing.T) {
 		}
 	})
 }
+
+// The meta group loses the move of a queue group's only replica.
+func TestAnOnlyReplicaWhoseMoveWasLostIsTheRecoverySource(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		p := c.Publisher("p", m)
+		p.fillQueue("q", wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)}, "1", "2")
+		p.Abort()
+		time.Sleep(10 * time.Second)
+		copies := c.copyAllDisks()
+		mustRequest(t, m, http.MethodPost, "/api/queues/quorum/%2F/q/replicas/add", `{"node":"n2"}`)
+		c.Await(time.Minute, "the group has two replicas", func() bool { return len(groupOf(m, "q").Replicas) == 2 })
+		mustRequest(t, m, http.MethodDelete, "/api/queues/quorum/%2F/q/replicas/delete", `{"node":"n1"}`)
+		c.Await(time.Minute, "the replica has moved", func() bool { return len(groupOf(m, "q").Replicas) == 1 && c.Leads("q") == 1 })
+		time.Sleep(time.Minute) // the first node deletes its data
+		group := groupOf(m, "q").ID
+		for _, m := range c.Machines {
+			m.Stop()
+		}
+		for m, d := range copies {
+			m.disk.stores["meta"] = d.stores["meta"]
+		}
+		c.Start()
+		time.Sleep(time.Minute)
+
+		mustRequest(t, m, http.MethodPost, fmt.Sprint("/api/warren/recovery/", group), "")
+		if !c.AwaitReady(time.Minute) {
+			return
+		}
+		time.Sleep(time.Minute) // the replica moves back
+		p = c.Publisher("p again", m)
+		if got := strings.ReplaceAll(p.browsed(m, "q"), mark(true), ""); got != "1 2" {
+			t.Errorf("the queue holds %q", got)
+		}
+	})
+}
