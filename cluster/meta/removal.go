@@ -92,15 +92,19 @@ func (s *state) maintain(c *pb.MetaMaintain) error {
 // Forget permanently removes a node from the meta group and from all queue groups. The queue groups then replace the node's replicas.
 //
 // Unless force is set, Forget returns ErrAlive if the node is running, and ErrNeeded if messages could be lost. It returns ErrNotFound if
-// the name is unknown. If the node runs, but is also registered with earlier data directories, Forget removes only those.
+// the name is unknown. If the node runs, but is also registered with earlier data directories, Forget removes only those. With force,
+// that is also so while the node is down.
 func (nr *nodeRemover) Forget(ctx context.Context, name string, force bool) error {
 	alive := nr.cfg.living()
 	named := slices.DeleteFunc(nr.local.Nodes(), func(n Node) bool { return n.Name != name })
 	if len(named) == 0 {
 		return fmt.Errorf("node %s: %w", name, ErrNotFound)
 	}
-	if stopped := slices.DeleteFunc(slices.Clone(named), func(n Node) bool { return alive[n.ID] }); len(stopped) > 0 {
+	switch stopped := slices.DeleteFunc(slices.Clone(named), func(n Node) bool { return alive[n.ID] }); {
+	case len(stopped) > 0 && len(stopped) < len(named):
 		named = stopped
+	case force && len(named) > 1: // the node may only be restarting, and its current directory may have the only copy of other queues
+		named = slices.DeleteFunc(slices.Clone(named), func(n Node) bool { return !superseded(named, n.ID) })
 	}
 	for _, n := range named {
 		if n.ID == nr.cfg.Self.ID || (alive[n.ID] && !force) {

@@ -136,3 +136,27 @@ func TestReturningServerTakesItsNameBackFromLevel7(t *testing.T) {
 		}
 	}
 }
+
+func TestGivingUpADirectoryKeepsTheCurrentOneOfARestartingNode(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		nodes := c.addAll(noReplicas, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		m, old := nodes[0].running(), nodes[2]
+		old.groupOfSize(t, 1, "only")
+		old.stop()
+		current := c.addAll(noReplicas, "c")[0]
+		time.Sleep(time.Minute)
+		current.stop()
+		time.Sleep(time.Minute)
+		for _, gone := range []*simNode{old, current} {
+			if _, known := m.Node(gone.id()); !known {
+				t.Fatalf("%s was removed too early", gone.id())
+			}
+			must(t, m.Forget(t.Context(), "c", true))
+			if _, known := m.Node(gone.id()); known {
+				t.Fatalf("%s is still a member", gone.id())
+			}
+		}
+	})
+}
