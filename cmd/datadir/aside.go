@@ -15,8 +15,8 @@ import (
 const asidePrefix = "replaced-"
 
 // moveAside is the advice that every error gives instead of emptying a directory.
-const moveAside = "move the directory's contents elsewhere and start the node, which then rejoins its cluster. " +
-	"Keep them until warrenctl doctor finds no problem, because they may hold the only copy of confirmed messages"
+const moveAside = "move the directory's contents elsewhere and start the node, which then starts empty, and rejoins its cluster if it has one. " +
+	"Keep the contents until your queues have their messages again, because they may hold the only copy of confirmed messages"
 
 // MarkReplaced is like MarkForReset, but the next start keeps the data in a subdirectory.
 func (d *Dir) MarkReplaced(then Plan) error {

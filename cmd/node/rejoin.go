@@ -19,7 +19,7 @@ func (b *builder) assembleRejoin() error {
 	if b.dir != nil && b.dir.SetAside() != "" {
 		b.cluster.Reverts.Note(revert.Event{
 			Cause: "replaced_directory", What: "the node started on a data directory that the cluster had replaced, and moved its data to " + b.dir.SetAside(),
-			Loss: "only the messages that an operator has given up by force, which remain in that subdirectory until you delete it",
+			Loss: "the messages that an operator has given up by force, and those of orphaned queues; that subdirectory may hold their only copy",
 		})
 	}
 	if !b.startsEmpty() {
