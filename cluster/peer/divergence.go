@@ -147,12 +147,12 @@ func (t *Transport) replacesCommitted(request *raft.AppendEntriesRequest) uint64
 		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= TermFloor(last.AppendedAt) {
 		return 0
 	}
-	if first.Index < last.Index { // a crash often leaves one entry that was never committed
+	if first.Index < last.Index || t.group == 0 { // a crash often leaves a queue group with one entry that was never committed
 		t.all.cfg.Reverts.Note(revert.Event{
 			Cause: "entries_discarded",
-			What:  fmt.Sprintf("this node discarded the last %d entries of %s, because the other replicas had restarted without them", last.Index-first.Index+1, groupName(t.group)),
-			Loss: fmt.Sprintf("%s from %s to %s, if disks were restored, and nothing if the nodes only crashed",
-				lossOf(t.group), first.AppendedAt.UTC().Format(time.RFC3339), last.AppendedAt.UTC().Format(time.RFC3339)),
+			What:  fmt.Sprintf("this node discarded entries %d to %d of %s, because the other replicas had restarted without them", first.Index, last.Index, groupName(t.group)),
+			Loss: fmt.Sprintf("%s from %s until this node's disk was copied. If the nodes only crashed, nothing is lost",
+				lossOf(t.group), first.AppendedAt.UTC().Format(time.RFC3339)),
 		})
 	}
 	return replacing.Index
@@ -174,7 +174,7 @@ func (t *Transport) checkFollower(term uint64, id string, sent time.Time, last u
 func nodeReverted(serverID string) revert.Event {
 	return revert.Event{
 		Cause: "node_reverted",
-		What:  "node " + security.NodeName(serverID) + " came back with an older copy of its data directory, and catches up from the other replicas",
+		What:  "node " + security.NodeName(serverID) + " came back with an older copy of its data directory",
 		Loss:  "what only that node had stored since the copy, such as the messages of its queues with one replica",
 	}
 }

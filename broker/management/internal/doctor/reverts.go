@@ -25,7 +25,7 @@ func (f *Facts) reverts() (found []Finding) {
 				Summary:  fmt.Sprintf("Node %s found that %s has gone back in time, as after a restored disk snapshot", n.Name, subject),
 				Evidence: []string{"At " + e.At.UTC().Format(time.RFC3339) + ", " + e.What + ".", "Possible loss: " + e.Loss + "."},
 				Remedy: "If messages or definitions are missing, publish or declare them again. If no disk was restored, check the storage. " +
-					"This finding ends after a day, or when the node restarts.",
+					"This finding ends after a day, or when node " + n.Name + " restarts.",
 			})
 		}
 	}
