@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -204,6 +205,8 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	switch {
 	case errors.Is(l.cause, errStaleEpoch):
 		h.logger.Warn("discarding and resynchronizing stale replica; its queue group was force-recovered without it", "group", id)
+	case errors.Is(l.cause, revert.ErrDiverged):
+		h.logger.Error("queue group replica has entries that its leader lacks; closing it to resynchronize from the other replicas", "group", id)
 	case l.cause != nil:
 		h.logger.Error("queue group replica is corrupt; closing it to resynchronize from the other replicas", "group", id, "error", l.cause)
 	}

@@ -15,7 +15,8 @@ import (
 
 // After a restore, a leader can replace entries that this replica had applied in an earlier process. Compaction may have removed the
 // messages that those entries had settled, and which are now unsettled again. The replica cannot tell such entries from uncommitted ones,
-// so it stays in its group, and reads its messages once it has caught up.
+// so it stays in its group, and reads its messages once it has caught up. That read has no rate limit, because the replica counts as a
+// complete copy until it ends.
 
 // keyReplacedFrom is the stable store key for the index of the first replaced entry, until the messages have been read.
 var keyReplacedFrom = []byte("ReplacedFrom")

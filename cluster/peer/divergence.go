@@ -109,6 +109,7 @@ func (t *Transport) lacks(a *pb.RaftSnapshotAnswer) bool {
 func (t *Transport) diverged(applied uint64) error {
 	t.all.cfg.Reverts.Note(revert.Event{
 		Cause: "replica_diverged",
+		Group: t.group,
 		What:  fmt.Sprintf("this node had applied entries of %s, up to index %d, that the leader lacks, so it resynchronizes its replica", groupName(t.group), applied),
 		Loss:  lossOf(t.group) + " after the moment that the other replicas went back to",
 	})
@@ -150,6 +151,7 @@ func (t *Transport) replacesCommitted(request *raft.AppendEntriesRequest) uint64
 	if first.Index < last.Index || t.group == 0 { // a crash often leaves a queue group with one entry that was never committed
 		t.all.cfg.Reverts.Note(revert.Event{
 			Cause: "entries_discarded",
+			Group: t.group,
 			What:  fmt.Sprintf("this node discarded entries %d to %d of %s, because the other replicas had restarted without them", first.Index, last.Index, groupName(t.group)),
 			Loss: fmt.Sprintf("%s from %s until this node's disk was copied. If the nodes only crashed, nothing is lost",
 				lossOf(t.group), first.AppendedAt.UTC().Format(time.RFC3339)),

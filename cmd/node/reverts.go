@@ -1,13 +1,10 @@
 package node
 
 import (
-	"errors"
-
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/revert"
 )
-
-var errDiverged = errors.New("the replica has entries that its leader lacks")
 
 // lineageOf implements peer.TransportsConfig.Lineage.
 func (b *builder) lineageOf(group uint64, earlier lineage.Point) (last lineage.Point, contained bool) {
@@ -29,7 +26,7 @@ func (b *builder) onDivergence(group uint64) {
 		// If the replica has served in this process, its consumers may hold messages whose numbers now belong to other messages.
 		g, open := b.cluster.Host.Group(group)
 		restart = open && g.Stats().Committed > 0
-		if err := b.cluster.Host.Rebuild(group, errDiverged); err != nil {
+		if err := b.cluster.Host.Rebuild(group, revert.ErrDiverged); err != nil {
 			b.cfg.Logger.Error("replica did not stop cleanly", "group", group, "error", err)
 		}
 	} else if err := b.stores.DiscardMeta(); err != nil { // the next start finds the divergence again

@@ -63,8 +63,9 @@ type Revert struct {
 	At    time.Time `json:"at"`
 	VHost string    `json:"vhost,omitempty"`
 	Queue string    `json:"queue,omitempty"`
-	What  string    `json:"what"` // what was found, and what Warren did about it; a clause without a final period
-	Loss  string    `json:"loss"` // what may have been lost; a noun phrase
+	Group uint64    `json:"group,omitempty"` // a queue group, if the event concerns all its queues
+	What  string    `json:"what"`            // what was found, and what Warren did about it; a clause without a final period
+	Loss  string    `json:"loss"`            // what may have been lost; a noun phrase
 }
 
 // Throttling describes the effect of a cgroup's CPU quota.

@@ -3,6 +3,7 @@
 package revert
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -17,6 +18,9 @@ const (
 	// maxPerCause limits the events of one cause. The oldest is dropped first, and remains in the log.
 	maxPerCause = 100
 )
+
+// ErrDiverged is the reason for resynchronizing a replica that is intact, but belongs to an abandoned history.
+var ErrDiverged = errors.New("the replica has entries that its leader lacks")
 
 // Event is one sign of a revert.
 type Event = health.Revert

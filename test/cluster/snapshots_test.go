@@ -63,13 +63,14 @@ func fillQueue(ctx context.Context, t *testing.T, n *Node, queue string, message
 	publish(ctx, t, ch, queue, messages)
 }
 
-func (w *Warren) wantRevertFinding(ctx context.Context, t *testing.T, n *Node) {
+// wantRevertFinding waits until doctor reports a revert, and its output has the given text.
+func (w *Warren) wantRevertFinding(ctx context.Context, t *testing.T, n *Node, text string) {
 	t.Helper()
 	for poll := time.Tick(pollEvery); ; <-poll {
 		doctor := exec.CommandContext(ctx, w.binary, "ctl", "--data", n.Dir, "doctor", "--formatter", "json")
 		doctor.Env = Environment()
 		out, err := doctor.CombinedOutput()
-		if strings.Contains(string(out), "disk_reverted") {
+		if strings.Contains(string(out), "disk_reverted") && strings.Contains(string(out), text) {
 			return
 		}
 		if ctx.Err() != nil {
@@ -99,7 +100,7 @@ func restoreOneNode(t *testing.T) {
 	w.startRestored(ctx, t, n1)
 	fillQueue(ctx, t, n1, "orders", 10)
 	take(ctx, t, openChannel(t, w.Nodes[1]), "orders", 30)
-	w.wantRevertFinding(ctx, t, w.Nodes[1])
+	w.wantRevertFinding(ctx, t, w.Nodes[1], "node_reverted")
 }
 
 // The node with the newest snapshot starts last, and then has to lead.
@@ -123,7 +124,7 @@ func restoreAllNodes(t *testing.T) {
 	w.startRestored(ctx, t, n1, n2)
 	fillQueue(ctx, t, n1, "orders", 10)
 	w.startRestored(ctx, t, n3)
-	w.wantRevertFinding(ctx, t, n1)
+	w.wantRevertFinding(ctx, t, n1, `has these queues: \"orders\"`)
 	w.followRunbook(ctx, t, n1, "until warrenctl transfer_leadership orders "+n3.Name+"; do sleep 1; done")
 	q, err := openChannel(t, n1).QueueDeclarePassive("orders", true, false, false, false, nil)
 	must(t, err)

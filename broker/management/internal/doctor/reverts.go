@@ -20,10 +20,14 @@ func (f *Facts) reverts() (found []Finding) {
 			if e.Queue != "" {
 				subject = fmt.Sprintf("the data of queue %q in vhost %q", e.Queue, e.VHost)
 			}
+			evidence := []string{"At " + e.At.UTC().Format(time.RFC3339) + ", " + e.What + ".", "Possible loss: " + e.Loss + "."}
+			if queues := f.RevertedQueues[e.Group]; len(queues) > 0 {
+				evidence = append(evidence, "The group now has these queues: "+list(queues)+".")
+			}
 			found = append(found, Finding{
 				Kind: "disk_reverted", Severity: Warning, Node: n.Name, Cause: e.Cause, VHost: e.VHost, Queue: e.Queue,
 				Summary:  fmt.Sprintf("Node %s found that %s has gone back in time, as after a restored disk snapshot", n.Name, subject),
-				Evidence: []string{"At " + e.At.UTC().Format(time.RFC3339) + ", " + e.What + ".", "Possible loss: " + e.Loss + "."},
+				Evidence: evidence,
 				Remedy: "If messages or definitions are missing, publish or declare them again. If no disk was restored, check the storage. " +
 					"This finding ends after a day, or when node " + n.Name + " restarts.",
 			})
