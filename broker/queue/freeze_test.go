@@ -167,6 +167,18 @@ func TestAQueueThatHasLostCopiedMessagesClaimsNone(t *testing.T) {
 	}
 }
 
+// A group that has lost all its replicas starts empty, and is renumbered before it learns that it is frozen.
+func TestAQueueThatRestartedEmptyClaimsNoCopiedMessages(t *testing.T) {
+	for l, want := range map[uint64]uint64{level.Sixth: 1<<epochShift | 1, level.Seventh: 1} {
+		f := newFreezer(t, 0)
+		f.do(Level{Level: l}, Renew{Queue: 1, Life: 1}, Freeze{Epoch: 1, Frozen: true, CopyEpoch: 1})
+		f.do(Freeze{Epoch: 2, ForcedEpoch: 2, CopyEpoch: 1})
+		if p, ok := f.state.Queue(1).PromotedPosition(); !ok || p.Next != want {
+			t.Errorf("at level %d: position %+v, %v; want %#x", l, p, ok, want)
+		}
+	}
+}
+
 func TestQueuesCreatedAfterAPromotionClaimNoCopiedMessages(t *testing.T) {
 	f := newFreezer(t, 2) // a new group, which gets messages before its first Freeze
 	f.do(Freeze{Epoch: 2, ForcedEpoch: 2})

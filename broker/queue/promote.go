@@ -32,6 +32,9 @@ func (s *State) promote(damaged bool) {
 				return 0
 			}
 			q.promoted = &promotedPosition{next: q.next, deadLetter: q.died}
+			if q.Published() == 0 && s.level >= level.Seventh { // only a forced recovery can have raised its number
+				q.promoted.next = 1
+			}
 			if q.schedule != nil {
 				q.promoted.scheduled = q.schedule.last
 			}
