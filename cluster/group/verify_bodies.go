@@ -25,8 +25,8 @@ const verifyPause = time.Second
 
 var errCompactedAhead = errors.New("compaction has removed messages that were settled only before the other replicas' disks went back in time")
 
-// VerifyBodies has a replica check that it has all its messages, because its leader is about to replace its entries from the given index.
-// A replica that lacks any is resynchronized.
+// VerifyBodies has a replica check that it has all its messages, because its leader is about to replace its entries. The check waits
+// until the given index is applied. A replica that lacks any message is resynchronized.
 func (h *Host) VerifyBodies(id, from uint64) error {
 	h.mu.Lock()
 	g := cmp.Or(h.groups[id], h.opening[id])

@@ -86,16 +86,38 @@ func (t *Transport) checkHistory(request *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// checkSnapshotHistory is checkHistory for the last entry of a snapshot.
-func (t *Transport) checkSnapshotHistory(head *pb.RaftSnapshotHead) error {
+// checkSnapshotHistory is checkHistory for the last entry of a snapshot. If the snapshot may replace commands that an earlier process has
+// applied, it returns the last of them. Pass that to noteIfDiscarded once the snapshot is installed.
+func (t *Transport) checkSnapshotHistory(head *pb.RaftSnapshotHead) (replaced *raft.Log, err error) {
 	r := t.raft.Load()
-	if r == nil {
-		return nil
+	if r == nil || head.Term < r.CurrentTerm() {
+		return nil, nil
 	}
-	if applied, _ := t.lastApplied(r); head.Term >= r.CurrentTerm() && applied.contradicts(position{head.LastLogTerm, head.LastLogIndex}) {
-		return t.diverged(applied.index)
+	applied, _ := t.lastApplied(r)
+	if applied.contradicts(position{head.LastLogTerm, head.LastLogIndex}) {
+		return nil, t.diverged(applied.index)
 	}
-	return nil
+	var e raft.Log
+	if t.divergence.compared.Load() || (t.entries.GetLog(head.LastLogIndex, &e) == nil && e.Term == head.LastLogTerm) {
+		return nil, nil // checkHistory sees the entries that follow the snapshot
+	}
+	for index := t.divergence.opened.index; index > applied.index && t.entries.GetLog(index, &e) == nil; index-- {
+		if !skippedAfter(head.Term, &e) {
+			break
+		}
+		if e.Type == raft.LogCommand {
+			return &e, t.all.cfg.Replacing(t.group, head.LastLogIndex)
+		}
+	}
+	return nil, nil
+}
+
+// noteIfDiscarded reports a loss unless the history of the installed snapshot has the given command.
+func (t *Transport) noteIfDiscarded(replaced *raft.Log) {
+	last, contained := t.all.cfg.Lineage(t.group, lineage.Point{Term: replaced.Term, Began: lineage.AnyTime, Index: replaced.Index})
+	if !contained && last != (lineage.Point{}) { // there is no lineage below level 6
+		t.noteDiscarded(fmt.Sprintf("entries up to %d", replaced.Index), "the moment that the other replicas went back to")
+	}
 }
 
 // lacks reports whether this leader's history has gone past a follower's last applied command without it.
@@ -140,24 +162,30 @@ func (t *Transport) replacesCommitted(request *raft.AppendEntriesRequest) uint64
 	if t.divergence.compared.Swap(true) || replacing == nil || replacing.Index > end.index {
 		return 0
 	}
-	if replacing.Term <= end.term+2 { // no term was skipped, which the time does not show in the first seconds after a skip
-		return 0
-	}
 	var first, last raft.Log
 	if t.entries.GetLog(replacing.Index, &first) != nil || t.entries.GetLog(end.index, &last) != nil || last.Term != end.term ||
-		replacing.Term-FirstTerm(RecoveryEpochOf(replacing.Term)) <= TermFloor(last.AppendedAt) {
+		!skippedAfter(replacing.Term, &last) {
 		return 0
 	}
 	if first.Index < last.Index || t.group == 0 { // a crash often leaves a queue group with one entry that was never committed
-		t.all.cfg.Reverts.Note(revert.Event{
-			Cause: "entries_discarded",
-			Group: t.group,
-			What:  fmt.Sprintf("this node discarded entries %d to %d of %s, because the other replicas had restarted without them", first.Index, last.Index, groupName(t.group)),
-			Loss: fmt.Sprintf("%s from %s until this node's disk was copied. If the nodes only crashed, nothing is lost",
-				lossOf(t.group), first.AppendedAt.UTC().Format(time.RFC3339)),
-		})
+		t.noteDiscarded(fmt.Sprintf("entries %d to %d", first.Index, last.Index), first.AppendedAt.UTC().Format(time.RFC3339))
 	}
 	return replacing.Index
+}
+
+// skippedAfter reports whether a term was taken from the clock after an entry was written. In the first seconds after a skip, the time alone
+// would also match the ordinary terms that follow.
+func skippedAfter(term uint64, e *raft.Log) bool {
+	return term > e.Term+2 && term-FirstTerm(RecoveryEpochOf(term)) > TermFloor(e.AppendedAt)
+}
+
+func (t *Transport) noteDiscarded(entries, since string) {
+	t.all.cfg.Reverts.Note(revert.Event{
+		Cause: "entries_discarded",
+		Group: t.group,
+		What:  fmt.Sprintf("this node discarded %s of %s, because the other replicas had restarted without them", entries, groupName(t.group)),
+		Loss:  fmt.Sprintf("%s from %s until this node's disk was copied. If the nodes only crashed, nothing is lost", lossOf(t.group), since),
+	})
 }
 
 // checkFollower notices that a follower has come back with a shorter log than it had acknowledged to this leader.

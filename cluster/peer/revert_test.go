@@ -153,6 +153,50 @@ func TestAFollowerRefusesASnapshotOfAnotherHistory(t *testing.T) {
 	}
 }
 
+// The follower has entries 2 to 4 from an earlier process, which may have applied them, and the leader has compacted its log.
+func TestASnapshotThatReplacesEarlierEntriesIsNoticed(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		restarted bool   // whether restarted nodes have elected the leader
+		shared    uint64 // the leader's last entry of term 2
+		calls     []bool
+		causes    []string
+	}{
+		{"an ordinary leader", false, 2, nil, nil},
+		{"a restarted majority", true, 4, []bool{false}, nil},
+		{"a restored majority", true, 2, []bool{false}, []string{"entries_discarded"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				network, found, store := memconn.New(), newDivergences(), diskWith(t, 2, 2, 2)
+				var began raft.Log
+				must(t, store.GetLog(2, &began))
+				var installed lineage.History
+				installed.Note(2, c.shared, began.AppendedAt.UnixNano())
+				history := func(_ *Identity, _ *ServerConfig, _ *ConnsConfig, tc *TransportsConfig) {
+					tc.Lineage = func(_ uint64, p lineage.Point) (lineage.Point, bool) { return installed.Last(), installed.Contains(p) }
+				}
+				from := startNode(t, network, "a@1", 1, history).transports.Transport(1)
+				defer from.Close()
+				m := startMember(t, startNode(t, network, "b@1", 9, found.option, history), 1, voters, store, neverCampaigns)
+				term := uint64(3)
+				if c.restarted {
+					term = TermFloor(time.Now())
+				}
+				var resp raft.InstallSnapshotResponse
+				must(t, from.InstallSnapshot("b@1", "b@1", &raft.InstallSnapshotRequest{
+					SnapshotVersion: 1, Term: term, LastLogIndex: 50, LastLogTerm: term, ConfigurationIndex: 1,
+					Configuration: raft.EncodeConfiguration(m.raft.GetConfiguration().Configuration()),
+				}, &resp, bytes.NewReader(nil)))
+				if !resp.Success {
+					t.Error("the snapshot was not installed")
+				}
+				found.want(t, c.calls, c.causes...)
+			})
+		})
+	}
+}
+
 // Two nodes go back to term 2. The third returns later from the abandoned history, whose last term is 5.
 func TestAnAbandonedHistoryCannotReplaceNewEntries(t *testing.T) {
 	bubble(t, func(t *testing.T) {

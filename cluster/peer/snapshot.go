@@ -257,7 +257,8 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	if err := t.checkRecoveryEpoch(head.Term); err != nil {
 		return err
 	}
-	if err := t.checkSnapshotHistory(head); err != nil {
+	replaced, err := t.checkSnapshotHistory(head)
+	if err != nil {
 		return err
 	}
 	stream = countedSnapshot{stream, &t.received}
@@ -284,6 +285,9 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 		return err
 	}
 	a := resp.(*raft.InstallSnapshotResponse)
+	if a.Success && replaced != nil {
+		t.noteIfDiscarded(replaced)
+	}
 	return stream.Send(&pb.RaftSnapshotAnswer{Term: a.Term, Success: a.Success})
 }
 

@@ -49,7 +49,8 @@ type TransportsConfig struct {
 	// Diverged, if set, is called when a leader lacks an entry that the local replica has applied. The transport is closed, and the replica
 	// must be resynchronized. The meta group is group 0.
 	Diverged func(group uint64)
-	// Replacing, if set, is called before a leader replaces the entries from an index, if an earlier process may have applied them.
+	// Replacing, if set, is called before a leader replaces entries that an earlier process may have applied. They are gone once the replica
+	// has applied the given index.
 	Replacing func(group, from uint64) error
 	Reverts   *revert.Record
 }

@@ -21,6 +21,9 @@ type Point struct {
 	Index uint64 `json:"index"`
 }
 
+// AnyTime, as the Began of a Point, makes Contains compare only the term and the index. Use it only if the term cannot have been repeated.
+const AnyTime = -1
+
 // History has the last entry of each recent term, oldest first. The zero value is empty.
 type History struct{ terms []Point }
 
@@ -47,7 +50,7 @@ func (h *History) Last() Point {
 // Contains reports whether the entry is part of this history.
 func (h *History) Contains(p Point) bool {
 	for _, t := range slices.Backward(h.terms) {
-		if t.Term == p.Term && t.Began == p.Began {
+		if t.Term == p.Term && (t.Began == p.Began || p.Began == AnyTime) {
 			return p.Index <= t.Index
 		}
 	}
