@@ -183,3 +183,79 @@ func TestListOfACAsNewKeyAppliesToCertificatesOfItsOldKey(t *testing.T) {
 		})
 	}
 }
+
+func TestListsOfSeveralKeysWithOneName(t *testing.T) {
+	root, newRoot, otherRoot := issued{}.issue("root", asCA), issued{}.issue("root", asCA), issued{}.issue("other", asCA)
+	old, renewed, unrelated, underNewRoot := root.issue("sub", asCA), root.issue("sub", asCA), otherRoot.issue("sub", asCA), newRoot.issue("sub", asCA)
+	rootRollover, subRollover := root.issue("root", asCA), old.issue("sub", asCA)
+	ofSub, ofRoot := old.issue("peer"), root.issue("peer")
+	stale := func(l *x509.RevocationList) { l.NextUpdate = time.Now().Add(-time.Hour) }
+	const revoked, unverified, namesake = "is revoked", "no valid signature", "another root CA"
+	for name, tc := range map[string]struct {
+		peer            issued
+		cas             []issued // beside root
+		lists           [][]byte
+		strict, finding string // best_effort refuses only a revoked peer
+	}{
+		"an unknown key revokes":          {ofSub, nil, [][]byte{old.list(), renewed.list(ofSub.revoked)}, unverified, unverified},
+		"an unknown key revokes another":  {ofSub, nil, [][]byte{renewed.list(ofRoot.revoked), old.list()}, "", unverified},
+		"an unknown key and a stale list": {ofSub, nil, [][]byte{renewed.list(), old.list(stale)}, unverified, unverified},
+		"a known key revokes":             {ofSub, []issued{renewed}, [][]byte{old.list(), renewed.list(ofSub.revoked)}, revoked, ""},
+		"an unrelated CA has the serial":  {ofSub, []issued{otherRoot, unrelated}, [][]byte{old.list(), unrelated.list(ofSub.revoked)}, "", ""},
+		"a new root revokes":              {ofRoot, []issued{newRoot}, [][]byte{root.list(), newRoot.list(ofRoot.revoked)}, revoked, ""},
+		"a new root revokes another":      {ofRoot, []issued{newRoot}, [][]byte{root.list(), newRoot.list(ofSub.revoked)}, "", ""},
+		"a new root proves nothing":       {ofRoot, []issued{newRoot}, [][]byte{newRoot.list()}, namesake, ""},
+		"both CAs have new keys":          {ofSub, []issued{newRoot, underNewRoot}, [][]byte{underNewRoot.list(ofSub.revoked)}, revoked, ""},
+		"the root's rollover revokes":     {ofRoot, []issued{rootRollover}, [][]byte{rootRollover.list(ofRoot.revoked)}, revoked, ""},
+		"the root's rollover covers":      {ofRoot, []issued{rootRollover}, [][]byte{rootRollover.list()}, "", ""},
+		"the CA's rollover revokes":       {ofSub, []issued{subRollover}, [][]byte{subRollover.list(ofSub.revoked)}, revoked, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, peer := t.TempDir(), tc.peer.install(t, t.TempDir(), old, root)
+			own := root.issue("own").install(t, dir, append(tc.cas, root)...)
+			for i, list := range tc.lists {
+				put(t, filepath.Join(dir, fmt.Sprint(i, ".crl")), list)
+			}
+			for _, check := range []certs.CRLCheck{certs.CheckPeer, certs.CheckBestEffort} {
+				refusal, finding := tc.strict, tc.finding
+				if check == certs.CheckBestEffort && refusal != revoked {
+					refusal = ""
+				}
+				if refusal == namesake {
+					finding = namesake
+				}
+				own.ClientCerts, own.Revocation = tlsfiles.RequireClientCerts, certs.Revocation{Check: check, Dirs: dir}
+				server, holder, err := own.Open()
+				if err != nil {
+					t.Fatal(err)
+				}
+				expect(t, server, clientOf(peer).ForHost("localhost"), refusal)
+				if missing := holder.Status()[1].Missing; len(missing) != min(len(finding), 1) || !strings.Contains(fmt.Sprint(missing), finding) {
+					t.Errorf("check %d reports %q, want %q", check, missing, finding)
+				}
+			}
+		})
+	}
+}
+
+func TestBestEffortForgetsAnInvalidListThatIsDeleted(t *testing.T) {
+	root, dir := issued{}.issue("root", asCA), t.TempDir()
+	own, list := root.issue("own").install(t, t.TempDir(), root), filepath.Join(dir, "list")
+	own.ClientCerts, own.Revocation = tlsfiles.RequireClientCerts, certs.Revocation{Check: certs.CheckBestEffort, Dirs: dir}
+	put(t, list, issued{}.issue("root", asCA).list())
+	server, holder, err := own.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, server, clientOf(root.issue("peer").install(t, t.TempDir(), root)).ForHost("localhost"), "")
+	if missing := holder.Status()[1].Missing; len(missing) != 1 {
+		t.Fatalf("got %q, want the invalid list", missing)
+	}
+	if err := os.Remove(list); err != nil {
+		t.Fatal(err)
+	}
+	holder.Refresh()
+	if missing := holder.Status()[1].Missing; len(missing) > 0 {
+		t.Errorf("got %q, although best_effort needs no list", missing)
+	}
+}

@@ -80,24 +80,47 @@ func (c *CAs) issuers(cert *x509.Certificate) (chain []*x509.Certificate) {
 	return chain
 }
 
-// otherKeys returns the chains of the file's valid certificates that have the name of ca, and the same root as anchor. Unrelated CAs can
-// share a name, and their serial numbers mean different certificates.
-func (c *CAs) otherKeys(ca, anchor *x509.Certificate) (chains [][]*x509.Certificate) {
+// relation says how a key is related to the CA whose name it has. A closer relation has a greater value.
+type relation uint8
+
+const (
+	unknownKey relation = iota // the CA file has no valid certificate for it
+	unrelated                  // another CA's key or a revoked one, so its lists are ignored
+	namesake                   // its root has the same name but another key, so it may or may not be the same CA
+	sameCA
+)
+
+// otherKey is a certificate with the name of a CA, followed by its issuers.
+type otherKey struct {
+	chain    []*x509.Certificate
+	relation relation
+}
+
+// otherKeys returns the file's valid certificates that have the name of ca, whose chain ends at anchor. Unrelated CAs can share a name, and
+// their serial numbers mean different certificates.
+func (c *CAs) otherKeys(ca, anchor *x509.Certificate) (keys []otherKey) {
 	if c == nil {
 		return nil
 	}
 	chainOf := func(cert *x509.Certificate) []*x509.Certificate { return slices.Insert(c.issuers(cert), 0, cert) }
-	rootKey := func(chain []*x509.Certificate) []byte { return chain[len(chain)-1].RawSubjectPublicKeyInfo }
+	last := func(chain []*x509.Certificate) *x509.Certificate { return chain[len(chain)-1] }
 	now := time.Now()
 	for _, other := range c.All {
 		if issuerKey(other.Subject) != issuerKey(ca.Subject) || other.Equal(ca) || now.Before(other.NotBefore) || now.After(other.NotAfter) {
 			continue
 		}
-		if chain := chainOf(other); bytes.Equal(rootKey(chain), rootKey(chainOf(anchor))) {
-			chains = append(chains, chain)
+		key := otherKey{chainOf(other), unrelated}
+		switch root, otherRoot := last(chainOf(anchor)), last(key.chain); {
+		case bytes.Equal(root.RawSubjectPublicKeyInfo, otherRoot.RawSubjectPublicKeyInfo):
+			key.relation = sameCA
+		case other.CheckSignatureFrom(ca) == nil: // a rollover certificate: the old key has signed the new one
+			key = otherKey{[]*x509.Certificate{other, ca}, sameCA}
+		case issuerKey(root.Issuer) == issuerKey(otherRoot.Issuer):
+			key.relation = namesake
 		}
+		keys = append(keys, key)
 	}
-	return chains
+	return keys
 }
 
 // outlasts reports whether a is the better of two certificates of one CA.

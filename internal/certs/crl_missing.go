@@ -10,12 +10,14 @@ import (
 // missingListsMax limits the CAs that missingLists remembers.
 const missingListsMax = 20
 
-// unknownStatus is the error for a certificate that no current list covers.
+// unknownStatus is the error for a certificate that no current list covers, or whose CA has a list that cannot be verified.
 type unknownStatus struct {
 	issuance
 	reason     string
 	expired    bool // an expired list covers it
-	unverified bool // a list has the issuer's name, but no valid signature
+	ignored    bool // a list has the issuer's name, but an unrelated signer
+	unverified bool // a list has the issuer's name, but an unknown signer
+	covered    bool // a current list covers it, and no unverified list names it, so it is accepted
 }
 
 func (u *unknownStatus) Error() string {
@@ -26,24 +28,32 @@ func (u *unknownStatus) problem() string {
 	return fmt.Sprintf("the revocation list of %q %s", u.cert.Issuer, u.reason)
 }
 
-// missingLists remembers one refused certificate for each CA without a usable list. The CA file does not show which lists are needed,
+// missingLists remembers one certificate for each CA without a usable list. The CA file does not show which lists are needed,
 // because peers can send intermediate CAs, and some of its CAs may have no peers.
 type missingLists struct {
+	optional bool // best_effort: a list may be absent, but the operator relies on one that is there
+
 	mu      sync.Mutex
 	refused []*unknownStatus
 	checked *directories // the lists that all of refused were last checked against
 }
 
-func (m *missingLists) add(refusal error) {
+func (m *missingLists) add(refusals ...error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.addLocked(refusal)
+	for _, refusal := range refusals {
+		m.addLocked(refusal)
+	}
 }
 
-// addLocked leaves out an expired list, which is reported as an Item.
+// reports leaves out an expired list, which is reported as an Item.
+func (m *missingLists) reports(u *unknownStatus) bool {
+	return u.unverified || (!u.expired && (u.ignored || !m.optional))
+}
+
 func (m *missingLists) addLocked(refusal error) {
 	u, ok := errors.AsType[*unknownStatus](refusal)
-	if ok && !u.expired && len(m.refused) < missingListsMax &&
+	if ok && m.reports(u) && len(m.refused) < missingListsMax &&
 		!slices.ContainsFunc(m.refused, func(other *unknownStatus) bool { return other.issuer.Equal(u.issuer) }) {
 		m.refused, m.checked = append(m.refused, u), nil
 	}

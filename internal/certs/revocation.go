@@ -40,7 +40,7 @@ const noLists = "there is no revocation list, so every peer's certificate is ref
 // Open reads the lists. It returns nil if the check is off.
 func (r Revocation) Open(logger *slog.Logger) (l *Lists, err error) {
 	if r.Check != CheckNone {
-		l = &Lists{check: r.Check}
+		l = &Lists{check: r.Check, missing: missingLists{optional: r.Check == CheckBestEffort}}
 		load := func(previous *directories) (*directories, error) { return r.load(previous, logger) }
 		if l.source, err = Open(Files{Dirs: strings.Split(r.Dirs, "\n")}, logger, load); err != nil {
 			return nil, fmt.Errorf("TLS: read the revocation lists in crl_sources: %w", err)
@@ -101,7 +101,7 @@ func (l *Lists) Check(chains [][]*x509.Certificate, cas *CAs) (unknown error) {
 		return nil
 	}
 	d, accepted := l.source.Current(), false
-	var ineffective error
+	var problems []error
 	for _, chain := range chains {
 		anchor := chain[len(chain)-1]
 		if len(chain) == 1 { // the peer's own certificate is trusted, so only a list that it has signed can be verified
@@ -112,13 +112,19 @@ func (l *Lists) Check(chains [][]*x509.Certificate, cas *CAs) (unknown error) {
 		}
 		known := true
 		for i, issuer := range chain[1:] {
-			if err := d.check(issuance{chain[i], issuer, anchor, cas}); errors.Is(err, errRevoked) {
-				return err
-			} else if err != nil {
-				known, unknown = false, err
-				if u, is := errors.AsType[*unknownStatus](err); is && u.unverified {
-					ineffective = err
+			err := d.check(issuance{chain[i], issuer, anchor, cas})
+			u, is := errors.AsType[*unknownStatus](err)
+			if !is {
+				if err != nil {
+					return err
 				}
+				continue
+			}
+			if u.unverified { // it may hide a revocation, so report it even if the peer is accepted
+				l.missing.add(u)
+			}
+			if !u.covered {
+				known, unknown, problems = false, u, append(problems, u)
 			}
 		}
 		accepted = accepted || known
@@ -126,8 +132,8 @@ func (l *Lists) Check(chains [][]*x509.Certificate, cas *CAs) (unknown error) {
 	if accepted {
 		return nil
 	}
-	if l.check == CheckBestEffort { // a list may be absent, but the operator relies on one that is there
-		l.missing.add(ineffective)
+	if l.check == CheckBestEffort {
+		l.missing.add(problems...)
 		return nil
 	}
 	l.missing.add(unknown)
@@ -141,18 +147,22 @@ type issuance struct {
 	cas          *CAs
 }
 
-// checkSigner returns nil if the issuer has signed the list with any of its keys (RFC 5280, section 6.3.3 f).
-func (d *directories) checkSigner(l *list, of issuance) error {
-	err := l.checkSigner(of.issuer)
-	if err == nil {
-		return nil
+// signerOf finds the key that has signed a list. The issuer may use any of its keys (RFC 5280, section 6.3.3 f). The error says why the
+// key that signed the certificate does not verify the list.
+func (d *directories) signerOf(l *list, of issuance) (closest relation, err error) {
+	if err = l.checkSigner(of.issuer); err == nil {
+		return sameCA, nil
 	}
-	for _, path := range of.cas.otherKeys(of.issuer, of.anchor) {
-		if l.checkSigner(path[0]) == nil && !d.revokesAny(path) {
-			return nil
+	for _, key := range of.cas.otherKeys(of.issuer, of.anchor) {
+		switch {
+		case l.checkSigner(key.chain[0]) != nil:
+		case d.revokesAny(key.chain):
+			closest = max(closest, unrelated)
+		default:
+			closest = max(closest, key.relation)
 		}
 	}
-	return err
+	return closest, err
 }
 
 func (d *directories) revokesAny(chain []*x509.Certificate) bool {
@@ -164,26 +174,35 @@ func (d *directories) revokesAny(chain []*x509.Certificate) bool {
 	return false
 }
 
-// check returns nil if a current list shows that the certificate is not revoked. An expired list still revokes.
+// check returns nil if a current list shows that the certificate is not revoked, and the signers of all lists are known. An expired list
+// still revokes, and so does a namesake's.
 func (d *directories) check(of issuance) error {
-	cert, known, expired, unverified, reason := of.cert, false, false, false, "is not in crl_sources; add it"
+	u := unknownStatus{issuance: of, reason: "is not in crl_sources; add it"}
+	cert, known, suspected, unverified := of.cert, false, false, ""
 	for _, l := range d.byIssuer[issuerKey(cert.Issuer)] {
 		_, revoked := l.revoked[cert.SerialNumber.Text(16)]
-		switch err := d.checkSigner(l, of); {
-		case err != nil:
-			unverified, reason = true, fmt.Sprintf("has no valid signature of that CA (%v); replace it, or add the CA's new certificate to cacertfile", err)
+		switch signer, err := d.signerOf(l, of); {
+		case signer == unknownKey:
+			suspected, unverified = suspected || revoked, fmt.Sprintf("from %s has no valid signature of that CA (%v); "+
+				"add a current certificate of its signer to cacertfile, or remove the list if it is obsolete", l.ThisUpdate.UTC().Format(time.RFC3339), err)
+		case signer == unrelated:
+			u.ignored, u.reason = true, "has no valid signature of that CA, because its signer is revoked or has another root CA; replace it"
 		case revoked:
 			return fmt.Errorf("the certificate %q with serial number %X %w", cert.Subject, cert.SerialNumber, errRevoked)
+		case signer == namesake:
+			u.reason = "comes from another root CA of the same name, so it can only revoke; add a list that is signed with the certificate's own CA key"
 		case !l.covers(cert):
-			reason = "does not cover it; add the CA's complete list"
+			u.reason = "does not cover it; add the CA's complete list"
 		case !l.NextUpdate.IsZero() && time.Now().After(l.NextUpdate):
-			expired, reason = true, "expired at "+l.NextUpdate.UTC().Format(time.RFC3339)+"; renew it"
+			u.expired, u.reason = true, "expired at "+l.NextUpdate.UTC().Format(time.RFC3339)+"; renew it"
 		default:
 			known = true
 		}
 	}
-	if known {
+	if unverified != "" {
+		u.unverified, u.covered, u.reason = true, known && !suspected, unverified
+	} else if known {
 		return nil
 	}
-	return &unknownStatus{of, reason, expired, unverified}
+	return new(u)
 }
