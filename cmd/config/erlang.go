@@ -17,6 +17,7 @@ type erlangState struct {
 	cookie, cookieSource string // from -setcookie
 	files                []string
 	entries              []advanced.Entry // those that became lines
+	beneath              []conf.Setting   // the lines of rabbitmq.conf, before parameters replaced any
 	tuning               []*tuning
 }
 

@@ -46,6 +46,7 @@ func (s *Settings) load(from conf.Sources) error {
 	}
 	lines, err := s.readFiles(from)
 	overlay, errErlang := s.readErlang(from)
+	s.erlang.beneath = slices.Clone(lines)
 	decoder, rest := s.rows()
 	lines = overlay.over(lines, overlay.decoder)
 	err = errors.Join(err, errErlang, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))

@@ -145,14 +145,14 @@ func (s *Settings) completePlugins() (errs error) {
 		}
 	}
 	if !origin.Default || s.pluginsLost {
-		s.holdUnlistedListeners()
+		errs = errors.Join(errs, s.holdUnlistedListeners())
 	}
 	return errs
 }
 
 // holdUnlistedListeners keeps the Erlang section of a disabled plugin from opening a port. RabbitMQ ignores such a section, so files keep
 // one long after the plugin is gone.
-func (s *Settings) holdUnlistedListeners() {
+func (s *Settings) holdUnlistedListeners() (errs error) {
 	p := &s.Node.Protocols
 	p.Dormant = nil
 	for _, row := range s.table {
@@ -160,11 +160,36 @@ func (s *Settings) holdUnlistedListeners() {
 		if plugin == "" || name == "" || !strings.HasSuffix(row.Flag, "-listen") || slices.Contains(plugins.WithDependencies(p.Plugins), plugin) {
 			continue
 		}
-		if address := row.Value.String(); address != "" && address != node.Nowhere {
-			p.Dormant = append(p.Dormant, row.Flag)
-			s.warn("%s: %s opens no port, because the list of enabled plugins lacks %s; enable the plugin, or remove its section", row.source, name, plugin)
+		if address := row.Value.String(); address == "" || address == node.Nowhere {
+			continue
 		}
+		problem := fmt.Sprintf("%s: %s opens no port, because the list of enabled plugins lacks %s", row.source, name, plugin)
+		lines := row.found(s.erlang.beneath)
+		if kept := row.sharedAddresses(lines); kept == "" {
+			p.Dormant = append(p.Dormant, row.Flag)
+		} else { // rabbitmq.conf needs no plugin, so the section must not close its listener
+			for _, line := range lines {
+				s.Warnings = slices.DeleteFunc(s.Warnings, func(w string) bool { return strings.HasPrefix(w, line.Place()+": "+line.Key+" has no effect") })
+			}
+			problem += fmt.Sprintf(", and %s in %s opens only %s", lines[0].Key, lines[0].Place(), kept)
+			errs = errors.Join(errs, row.set(kept, lines[0].Place(), lines[0].Key))
+		}
+		s.warn("%s; enable the plugin, or remove its section", problem)
 	}
+	return errs
+}
+
+// sharedAddresses returns the addresses in lines that the listener's current value serves too. It leaves out the others, which 0.5.0 did
+// not open.
+func (s *Setting) sharedAddresses(lines []conf.Setting) string {
+	var current, wanted string
+	if len(lines) == 0 || addresses(&current, "").Set(s.Value.String()) != nil || addresses(&wanted, "").Set(s.text(lines)) != nil {
+		return ""
+	}
+	return strings.Join(slices.DeleteFunc(split(wanted), func(address string) bool {
+		port := address[strings.LastIndexByte(address, ':'):]
+		return !slices.ContainsFunc(split(current), func(a string) bool { return a == address || a == port || a == "0.0.0.0"+port || a == "[::]"+port })
+	}), ",")
 }
 
 // reportPluginError records an error in the list of plugins for CheckPlugins. The server only logs it as a warning, because earlier

@@ -68,3 +68,34 @@ func TestErlangSectionDoesNotEnableAnUnlistedPlugin(t *testing.T) {
 		}
 	}
 }
+
+func TestDisabledSectionDoesNotCloseAListenerOfRabbitMQConf(t *testing.T) {
+	const mqtt, web = "mqtt.listeners.tcp.default = ", "web_mqtt.tcp.port = 15675"
+	for _, c := range []struct{ line, section, open string }{
+		{mqtt + "1883", "mqtt, [{tcp_listeners, [1883]}]", ":1883"},
+		{mqtt + "1883", "mqtt, [{tcp_listeners, [1884, 1883]}]", ":1883"},
+		{mqtt + "127.0.0.1:1883", "mqtt, [{tcp_listeners, [1883]}]", "127.0.0.1:1883"},
+		{mqtt + "1883", `mqtt, [{tcp_listeners, [{"0.0.0.0", 1883}]}]`, ":1883"},
+		{web, "web_mqtt, [{tcp_config, [{port, 15675}]}]", ":15675"},
+		// 0.5.0 did not serve these addresses, so an upgrade must not open them.
+		{mqtt + "1883", "mqtt, [{tcp_listeners, [1884]}]", ""},
+		{mqtt + "1883", "mqtt, [{tcp_listeners, []}]", ""},
+		{mqtt + "1883", `mqtt, [{tcp_listeners, [{"127.0.0.1", 1883}]}]`, ""},
+		{web, `web_mqtt, [{tcp_config, [{ip, "127.0.0.1"}, {port, 15675}]}]`, ""},
+		{"mqtt.listeners.tcp = none", "mqtt, [{tcp_listeners, [1883]}]", ""},
+	} {
+		m := withAdvanced("[{rabbitmq_"+c.section+"}].", c.line)
+		m.files["/etc/rabbitmq/enabled_plugins"] = "[]."
+		s, err := m.load("--name", "n")
+		if err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		open, warnings := "", strings.Join(s.Warnings, "\n")
+		if p := &s.Node.Protocols; len(p.Configured()) > 0 {
+			open = p.MQTT.Listen + p.WebMQTT.Listen
+		}
+		if open != c.open || !strings.Contains(warnings, "advanced.config") || (open != "" && strings.Contains(warnings, "replaces it")) {
+			t.Errorf("%+v opens %q, and warns %q", c, open, warnings)
+		}
+	}
+}
