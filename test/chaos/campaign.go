@@ -140,7 +140,10 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 	}
 	stopClients()
 	running.Wait()
-	return c.runRevertRounds(ctx, cfg, rounds)
+	if err := c.runRevertRounds(ctx, cfg, rounds); err != nil {
+		return err
+	}
+	return c.runOnlyCopy(ctx, cfg, underLoad)
 }
 
 func (c *campaign) abortOn(err error) {

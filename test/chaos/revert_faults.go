@@ -18,17 +18,21 @@ const (
 	roundsShare = 0.2
 )
 
+func revertKind(name string, weight int, inject func(context.Context, *injection, *reverts.Injector) error) faultKind {
+	script := func(f *injection) {
+		in := &reverts.Injector{
+			Machines: revertedMachines{f}, Nodes: len(f.order), Recorder: f.rec, Clients: f.clients, Rand: f.rng,
+			SnapshotBytes: snapshotBytes, Limit: f.limit(recoveryLimit),
+		}
+		f.step(func(ctx context.Context) error { return inject(ctx, f, in) })
+	}
+	return faultKind{faultScript: faultScript{name: name, weight: weight, victims: 1, script: script}, reverts: true}
+}
+
 // revertKinds returns the faults that take disks back in time.
 func revertKinds() (kinds []faultKind) {
 	add := func(name string, weight int, inject func(context.Context, *injection, *reverts.Injector) error) {
-		script := func(f *injection) {
-			in := &reverts.Injector{
-				Machines: revertedMachines{f}, Nodes: len(f.order), Recorder: f.rec, Clients: f.clients, Rand: f.rng,
-				SnapshotBytes: snapshotBytes, Limit: f.limit(recoveryLimit),
-			}
-			f.step(func(ctx context.Context) error { return inject(ctx, f, in) })
-		}
-		kinds = append(kinds, faultKind{faultScript: faultScript{name: name, weight: weight, victims: 1, script: script}, reverts: true})
+		kinds = append(kinds, revertKind(name, weight, inject))
 	}
 	add(reverts.OneDisk, 2, func(ctx context.Context, f *injection, in *reverts.Injector) error { return in.OneDisk(ctx, f.a) })
 	add(reverts.EmptyDirectory, 1, func(ctx context.Context, f *injection, in *reverts.Injector) error {
@@ -73,17 +77,38 @@ func phases(cfg Config) (underLoad, rounds phase, err error) {
 func (c *campaign) runRevertRounds(ctx context.Context, cfg Config, rounds phase) error {
 	end := c.rec.Now() + rounds.duration
 	for planned := range plan(cfg.Seed, cfg.Nodes, rounds.kinds) {
-		began := c.rec.Now()
-		if began >= end {
+		if c.rec.Now() >= end {
 			break
 		}
-		fmt.Printf("%7.1fs %s", began.Seconds(), planned.kind.name)
-		if err := c.inject(ctx, planned); err != nil {
-			fmt.Printf(": %v\n", err)
-			return fmt.Errorf("%s: %w", planned.kind.name, err)
+		if err := c.runRound(ctx, planned); err != nil {
+			return err
 		}
-		fmt.Printf(": took %.1fs\n", (c.rec.Now() - began).Seconds())
 	}
+	return nil
+}
+
+// runOnlyCopy ends a campaign that has the fault reverts.EmptyDirectory.
+func (c *campaign) runOnlyCopy(ctx context.Context, cfg Config, underLoad phase) error {
+	if !slices.ContainsFunc(underLoad.kinds, func(k faultKind) bool { return k.name == reverts.EmptyDirectory }) {
+		return nil
+	}
+	kind := revertKind(reverts.OnlyCopy, 1, func(ctx context.Context, f *injection, in *reverts.Injector) error {
+		return in.OnlyCopy(ctx, f.revertRounds+1)
+	})
+	for planned := range plan(cfg.Seed, cfg.Nodes, []faultKind{kind}) {
+		return c.runRound(ctx, planned)
+	}
+	return nil
+}
+
+func (c *campaign) runRound(ctx context.Context, planned plannedFault) error {
+	began := c.rec.Now()
+	fmt.Printf("%7.1fs %s", began.Seconds(), planned.kind.name)
+	if err := c.inject(ctx, planned); err != nil {
+		fmt.Printf(": %v\n", err)
+		return fmt.Errorf("%s: %w", planned.kind.name, err)
+	}
+	fmt.Printf(": took %.1fs\n", (c.rec.Now() - began).Seconds())
 	return nil
 }
 
@@ -128,4 +153,15 @@ func (r revertedMachines) AwaitService(ctx context.Context, down int) error {
 
 func (r revertedMachines) Digests(ctx context.Context) ([]history.Replica, error) {
 	return r.f.digests(ctx)
+}
+
+func (r revertedMachines) Logs() (all string, err error) {
+	for _, n := range r.f.bed.Nodes {
+		log, err := n.Log()
+		if err != nil {
+			return "", err
+		}
+		all += string(log)
+	}
+	return all, nil
 }

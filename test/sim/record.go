@@ -18,9 +18,10 @@ type record struct {
 	began time.Time
 	level slog.Level
 
-	mu    sync.Mutex
-	lines []string
-	next  int
+	mu      sync.Mutex
+	lines   []string
+	next    int
+	reverts []string // the events of revert.Record, which the checks need even if lines has dropped them
 
 	backoffEnd time.Time // the latest time until which a node has announced to keep leadership from a peer
 }
@@ -37,6 +38,18 @@ func (r *record) endOfBackoff() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.backoffEnd
+}
+
+func (r *record) noteRevert(line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reverts = append(r.reverts, line)
+}
+
+func (r *record) revertLines() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return strings.Join(r.reverts, "\n")
 }
 
 func (r *record) add(line string) {
@@ -81,6 +94,9 @@ func (h *nodeHandler) Handle(_ context.Context, r slog.Record) error {
 		return true
 	})
 	h.record.add(b.String())
+	if strings.HasPrefix(r.Message, "data has gone back in time") {
+		h.record.noteRevert(b.String())
+	}
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// revertKinds are the faults of RevertCampaign, which the seeds take in turn.
+// revertKinds are the faults of RevertCampaign, which the seeds take in turn. Every second EmptyDirectory is an OnlyCopy.
 var revertKinds = []string{
 	reverts.RoundOfAll, reverts.RoundOfOne, reverts.RoundOfMost, reverts.RoundOfAll, reverts.OneDisk, reverts.RoundOfAll, reverts.RoundOfMost,
 	reverts.RoundOfAll, reverts.EmptyDirectory,
@@ -25,6 +25,9 @@ var revertKinds = []string{
 func RevertCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	if kind == "" {
 		kind = revertKinds[seed%uint64(len(revertKinds))]
+		if kind == reverts.EmptyDirectory && seed%2 == 0 {
+			kind = reverts.OnlyCopy
+		}
 	}
 	if kind == reverts.OneDisk || kind == reverts.EmptyDirectory {
 		Campaign(tb, seed, kind, []string{workload.AMQP, workload.Moves}, trace)
@@ -43,7 +46,11 @@ func RevertCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	}
 	summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
 		k.rec.Record(history.Event{Type: history.Fault, Name: kind})
-		k.succeeded(k.reverts(rng).Round(ctx, kind, 1))
+		if kind == reverts.OnlyCopy {
+			k.succeeded(k.reverts(rng).OnlyCopy(ctx, 1))
+		} else {
+			k.succeeded(k.reverts(rng).Round(ctx, kind, 1))
+		}
 	})
 	c.report(seed, fmt.Sprintf("%s, %s on %d nodes", summary, kind, machines), trace)
 }
@@ -130,3 +137,5 @@ func (r revertedMachines) AwaitService(_ context.Context, down int) error {
 func (r revertedMachines) Digests(context.Context) ([]history.Replica, error) {
 	return r.k.digests(), nil
 }
+
+func (r revertedMachines) Logs() (string, error) { return r.k.c.log.revertLines(), nil }

@@ -50,9 +50,12 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	pausedAt, resumedAt := map[int]time.Duration{}, map[int]time.Duration{}
 	disks := newDisks()
 	for _, e := range events {
-		switch erasedAfter := disks.apply(e); e.Type {
+		switch disks.apply(e); e.Type {
 		case DisksReverted:
-			maps.DeleteFunc(copies, func(_ copyID, s *seen) bool { return s.first.At >= erasedAfter })
+			maps.DeleteFunc(copies, func(c copyID, s *seen) bool {
+				erasedAfter, _ := disks.erasedAfter(c.queue)
+				return s.first.At >= erasedAfter
+			})
 		case Paused:
 			pausedAt[e.Node], resumedAt[e.Node] = e.At, math.MaxInt64
 		case Resuming:

@@ -151,6 +151,8 @@ type Event struct {
 	Rules     *Rules     `json:"rules,omitempty"`
 	Operation *Operation `json:"operation,omitempty"`
 	Replicas  []Replica  `json:"replicas,omitempty"`
+
+	Placements map[string]Placement `json:"placements,omitempty"` // by queue
 }
 
 // Rules are the guarantees of one queue, or of one reader's view of a stream queue. With the zero value, every confirmed message must
@@ -193,8 +195,6 @@ type Rules struct {
 	Burst     int `json:"burst,omitempty"`
 	// Capacity is the number of messages that a storage quota allows. The publisher may be blocked until the final drain.
 	Capacity int `json:"capacity,omitempty"`
-	// Moving marks a queue that moves between groups during a round of reverts.
-	Moving bool `json:"moving,omitempty"`
 	// Probe marks a queue whose publisher must get confirms while the cluster reports that it is healthy.
 	Probe bool `json:"probe,omitempty"`
 	// Measured marks a queue whose pauses in traffic are reported (see Gaps). Its clients connect to PublisherNode and ConsumerNode.

@@ -50,18 +50,19 @@ type retainedReader struct {
 // Ledger tracks outstanding confirms and deliveries. A running campaign uses a Ledger to decide when to stop waiting. Check uses one to
 // replay the history.
 type Ledger struct {
-	rules      map[string]Rules
-	publishers map[string]*progress
-	messages   map[messageID]*message
-	unanswered map[messageID]bool
-	delivered  map[copyID]bool
-	owed       map[copyID]bool // confirmed and not delivered
-	lostQueues map[string]bool
-	trimmed    map[string]bool                  // streams with retention
-	open       map[copyID]time.Duration         // start times of open QoS 2 handshakes; copyID.queue is "" on the publisher's side
-	lastRead   map[retainedReader]time.Duration // start time of each reader's newest successful subscription
-	disks      disks
-	tornAt     []time.Duration // the reverts of several disks, after which groups may continue from different moments
+	rules       map[string]Rules
+	publishers  map[string]*progress
+	messages    map[messageID]*message
+	unanswered  map[messageID]bool
+	delivered   map[copyID]bool
+	owed        map[copyID]bool // confirmed and not delivered
+	lostQueues  map[string]bool
+	trimmed     map[string]bool                  // streams with retention
+	open        map[copyID]time.Duration         // start times of open QoS 2 handshakes; copyID.queue is "" on the publisher's side
+	lastRead    map[retainedReader]time.Duration // start time of each reader's newest successful subscription
+	disks       *disks
+	tornAt      []time.Duration // the reverts of several disks, after which groups may continue from different moments
+	inTwoGroups map[string]bool
 }
 
 // NewLedger returns an empty ledger.
@@ -70,6 +71,7 @@ func NewLedger() *Ledger {
 		rules: map[string]Rules{}, publishers: map[string]*progress{}, messages: map[messageID]*message{},
 		unanswered: map[messageID]bool{}, delivered: map[copyID]bool{}, owed: map[copyID]bool{}, lostQueues: map[string]bool{},
 		open: map[copyID]time.Duration{}, lastRead: map[retainedReader]time.Duration{}, trimmed: map[string]bool{}, disks: newDisks(),
+		inTwoGroups: map[string]bool{},
 	}
 }
 
@@ -79,6 +81,7 @@ func (l *Ledger) Apply(e Event) {
 	if e.Open {
 		l.open[e.copy()] = e.At
 	}
+	l.disks.apply(e)
 	switch e.Type {
 	case Complete:
 		delete(l.open, e.copy())
@@ -140,7 +143,9 @@ func (l *Ledger) Apply(e Event) {
 		}
 	case QueueLost:
 		l.lostQueues[e.Queue] = true
-	case Replicated, DiskCopied, DisksReverted:
+	case InTwoGroups:
+		l.inTwoGroups[e.Queue] = true
+	case DisksReverted:
 		l.excuseReverted(e)
 	}
 }

@@ -19,9 +19,9 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 		copies = append(copies, replicated(float64(10*node)), Event{At: at(float64(10*node) + 1), Type: DiskCopied, Node: node})
 	}
 	one, two, all := events{revert(50, 1)}, events{revert(50, 1, 2)}, events{revert(50, 1, 2, 3)}
-	moves := declare("q", Rules{Moving: true, Ordered: true})
-	moving := append(confirmed(5), moves)
-	fiveNodes := Event{At: at(41), Since: at(41), Type: Replicated, Nodes: []int{4, 5}}
+	ordered := declare("q", Rules{Ordered: true})
+	inTwo := Event{At: at(89), Type: InTwoGroups, Queue: "q"}
+	overtaken := append(confirmed(5), ordered, publish(51, 2, "q"), confirm(51, 2), deliver(55, 2, 1), deliver(56, 1, 1))
 
 	tests := []struct {
 		name             string
@@ -42,32 +42,100 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 		{"only the publish precedes the revert", all, events{publish(45, 1, "q"), confirm(51, 1)}, Lost},
 		{"a second revert erases the message", append(events{replicated(55), revert(60, 1, 2, 3)}, all...), confirmed(51), ""},
 		{"a second revert of one disk does not", append(events{replicated(55), revert(60, 1)}, all...), confirmed(51), Lost},
-		{"a queue moves among three nodes", all, moving, Lost},
-		{"a queue moves among five nodes", append(events{fiveNodes}, all...), moving, ""},
-		{"a queue moves, and one of five disks goes back", append(events{fiveNodes}, one...), moving, Lost},
-		{"a queue stays on three of five nodes", append(events{fiveNodes}, all...), confirmed(5), Lost},
 		{"an excused message arrives", all, append(confirmed(35), deliver(60, 1, 1)), ""},
 		{"an excused message arrives in another queue", all, events{publish(35, 1, "old"), confirm(35, 1), deliver(60, 1, 1)}, Unexpected},
 		{"an erased delivery is repeated", all, twice(25, 60), ""},
 		{"an erased delivery is repeated twice", all, append(twice(25, 60), deliver(70, 1, 3)), Duplicate},
 		{"a delivery on two copies is repeated", all, twice(15, 60), Duplicate},
-		{"two groups have the message of a moving queue", all, append(twice(55, 60), moves), ""},
-		{"a moving queue repeats a message after the revert of one disk", one, append(twice(55, 60), moves), Duplicate},
-		{"a moving queue repeats a new message", all, append(confirmed(51), moves, deliver(55, 1, 1), deliver(60, 1, 2)), Duplicate},
-		{"a forwarded message arrives behind a new one", all, append(confirmed(5), moves, publish(51, 2, "q"), confirm(51, 2), deliver(55, 2, 1), deliver(56, 1, 1)), ""},
-		{"a moving queue reorders new messages", all, append(confirmed(51), moves, publish(52, 2, "q"), confirm(52, 2), deliver(55, 2, 1), deliver(56, 1, 1)), Reordered},
+		{"a queue in two groups repeats a message", all, append(twice(55, 60), inTwo), ""},
+		{"a queue in two groups repeats a message after the revert of one disk", one, append(twice(55, 60), inTwo), Duplicate},
+		{"a queue in two groups repeats a new message", all, append(confirmed(51), inTwo, deliver(55, 1, 1), deliver(60, 1, 2)), Duplicate},
+		{"a queue in two groups loses a message", all, append(confirmed(5), inTwo), Lost},
+		{"another queue is in two groups", all, append(twice(55, 60), Event{At: at(89), Type: InTwoGroups, Queue: "other"}), Duplicate},
+		{"a forwarded message arrives behind a new one", all, slices.Concat(overtaken, events{inTwo}), ""},
+		{"a queue in one group reorders an old message", all, overtaken, Reordered},
+		{"a queue in two groups reorders new messages", all, append(confirmed(51), ordered, inTwo, publish(52, 2, "q"), confirm(52, 2), deliver(55, 2, 1), deliver(56, 1, 1)), Reordered},
 		{"a delivery is repeated before the revert", all, twice(25, 45), Duplicate},
 		{"a delivery after the revert is repeated", all, twice(55, 60), Duplicate},
 	}
 	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) { requireOnly(t, test.want, slices.Concat(copies, test.reverts, test.clients)) })
+	}
+}
+
+func TestRevertOfFiveNodesFollowsTheReplicasOfAQueue(t *testing.T) {
+	type events = []Event
+	// A stay begins at a time. A stay without nodes is a move in progress.
+	type stay struct {
+		from  float64
+		nodes [Replicas]int
+	}
+	old, middle, young := [...]int{1, 2, 3}, [...]int{2, 3, 4}, [...]int{3, 4, 5}
+	all := []int{1, 2, 3, 4, 5}
+	confirmed := func(t float64) events { return events{publish(t, 1, "q"), confirm(t, 1)} }
+	twice := func(first float64) events { return append(confirmed(1), deliver(first, 1, 1), deliver(80, 1, 2)) }
+
+	// Node N is copied between 10*N and 10*N+2 seconds. All disks are complete again at 60 seconds, and the revert is at 70 seconds.
+	tests := []struct {
+		name     string
+		stays    []stay
+		reverted []int
+		clients  events
+		want     Kind
+	}{
+		{"two of the queue's copies have the message", []stay{{0, young}}, all, confirmed(35), Lost},
+		{"one of the queue's copies has the message", []stay{{0, young}}, all, confirmed(45), ""},
+		{"only the copies of other nodes have the message", []stay{{0, old}}, all, confirmed(25), ""},
+		{"one of the queue's disks goes back", []stay{{0, young}}, []int{1, 2, 3}, confirmed(55), Lost},
+		{"none of the queue's disks goes back", []stay{{0, young}}, []int{1, 2}, confirmed(65), Lost},
+		{"a majority lacks the queue's definition", []stay{{33, young}}, all, append(confirmed(35), Event{At: at(33), Type: Declare, Queue: "q"}), ""},
+		{"the queue moves before all copies", []stay{{0, young}, {8, old}}, all, confirmed(5), Lost},
+		{"the queue moves after all copies", []stay{{0, young}, {55, old}}, all, confirmed(5), Lost},
+		{"the source's copies are from before the move", []stay{{0, old}, {45, young}}, all, confirmed(5), Lost},
+		{"two of the target's copies are from after the move", []stay{{0, young}, {15, old}}, all, confirmed(5), Lost},
+		{"the source has dropped the queue, and the target goes back", []stay{{0, young}, {25, old}}, all, confirmed(5), ""},
+		{"the source keeps its disks, and the target goes back", []stay{{0, young}, {55, old}}, []int{1, 2}, confirmed(5), ""},
+		{"the source goes back, and the target keeps its disks", []stay{{0, old}, {55, young}}, []int{1, 2}, confirmed(5), Lost},
+		{"a group between two moves has the queue", []stay{{0, young}, {25, middle}, {45, old}}, all, confirmed(5), Lost},
+		{"the queue moves during the source's last copy", []stay{{0, young}, {51, old}}, all, confirmed(5), ""},
+		{"the queue may move just before the revert", []stay{{0, young}, {from: 65}}, []int{1, 2}, confirmed(5), ""},
+		{"one disk goes back during a move", []stay{{0, young}, {from: 65}}, []int{1}, confirmed(5), Lost},
+		{"a moved queue loses a new message", []stay{{0, young}, {25, old}}, all, confirmed(71), Lost},
+		{"a delivery on two of the queue's copies is repeated", []stay{{0, young}}, all, twice(35), Duplicate},
+		{"a delivery on one of the queue's copies is repeated", []stay{{0, young}}, all, twice(45), ""},
+		{"a moved queue repeats a delivery that four copies have", []stay{{0, young}, {25, old}}, all, twice(15), Duplicate},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			end := events{{At: at(90), Since: at(80), Type: Checkpoint, Final: true}, {At: at(100), Type: End}}
-			history := slices.Concat(copies, test.reverts, test.clients, end)
-			slices.SortStableFunc(history, func(a, b Event) int { return int(a.At - b.At) })
-			found := Check(history)
-			if (len(found) == 0) != (test.want == "") || slices.ContainsFunc(found, func(v Violation) bool { return v.Kind != test.want }) {
-				t.Errorf("Check = %+v, want only %q", found, test.want)
+			placed := func(t float64) Event {
+				e := Event{At: at(t), Type: Placed}
+				for i, s := range test.stays {
+					if s.from <= t && s.nodes[0] == 0 {
+						e.Placements = nil
+					} else if s.from <= t {
+						e.Placements = map[string]Placement{"q": {Group: uint64(1 + i), Move: uint64(i), Nodes: s.nodes}}
+					}
+				}
+				return e
 			}
+			replicated := func(t float64) Event { return Event{At: at(t), Since: at(t), Type: Replicated, Nodes: all} }
+			history := events{placed(60), replicated(60), placed(70), {At: at(70), Type: DisksReverted, Nodes: test.reverted}}
+			for _, node := range all {
+				t := float64(10 * node)
+				history = append(history, placed(t), replicated(t), Event{At: at(t), Type: DiskCopied, Node: node}, placed(t+2))
+			}
+			requireOnly(t, test.want, append(history, test.clients...))
 		})
+	}
+}
+
+// requireOnly sorts a history and ends it with an audit. The history must have violations of the wanted kind, or none if that is empty.
+func requireOnly(t *testing.T, want Kind, history []Event) {
+	t.Helper()
+	history = append(history, Event{At: at(90), Since: at(85), Type: Checkpoint, Final: true}, Event{At: at(100), Type: End})
+	slices.SortStableFunc(history, func(a, b Event) int { return int(a.At - b.At) })
+	found := Check(history)
+	if (len(found) == 0) != (want == "") || slices.ContainsFunc(found, func(v Violation) bool { return v.Kind != want }) {
+		t.Errorf("Check = %+v, want only %q", found, want)
 	}
 }

@@ -19,6 +19,7 @@ import (
 const (
 	OneDisk        = "old-disk"
 	EmptyDirectory = "empty-directory"
+	OnlyCopy       = "only-copy"
 	RoundOfOne     = "revert-one"
 	RoundOfMost    = "revert-majority"
 	RoundOfAll     = "revert-all"
@@ -44,6 +45,8 @@ type Machines interface {
 	AwaitService(ctx context.Context, down int) error
 	// Digests returns the state of every replica.
 	Digests(ctx context.Context) ([]history.Replica, error)
+	// Logs returns the nodes' log lines. It must include all events of revert.Record.
+	Logs() (string, error)
 }
 
 // Injector injects one fault. Once a step has failed, all later steps do nothing.
@@ -149,13 +152,7 @@ func (in *Injector) OneDisk(ctx context.Context, node int) error {
 // EmptyDirectory starts a node before its volume is mounted, and then gives it the volume back. If the cluster has replaced the node by
 // then, the node refuses the volume. The operator then starts it empty again, because all queues have other replicas.
 func (in *Injector) EmptyDirectory(ctx context.Context, node int) error {
-	in.halt(ctx, node, in.oneIn(2))
-	in.step(func() error { return in.Machines.CopyDisk(node) })
-	in.step(func() error { return in.Machines.WipeDisk(node) })
-	in.start(node)
-	in.sleepUpTo(ctx, 16*time.Second>>in.Rand.IntN(10)) // spread over orders of magnitude, to hit each step of the replacement
-	in.halt(ctx, node, false)
-	in.step(func() error { return in.Machines.RevertDisk(node) })
+	in.startEmptyAndRemount(ctx, node)
 	refused := false
 	in.step(func() (err error) {
 		refused, err = in.Machines.TryStart(ctx, node)
@@ -167,4 +164,15 @@ func (in *Injector) EmptyDirectory(ctx context.Context, node int) error {
 		in.start(node)
 	}
 	return in.err
+}
+
+// startEmptyAndRemount runs a node on an empty disk for a while. It leaves the node stopped, with its own disk.
+func (in *Injector) startEmptyAndRemount(ctx context.Context, node int) {
+	in.halt(ctx, node, in.oneIn(2))
+	in.step(func() error { return in.Machines.CopyDisk(node) })
+	in.step(func() error { return in.Machines.WipeDisk(node) })
+	in.start(node)
+	in.sleepUpTo(ctx, 16*time.Second>>in.Rand.IntN(10)) // spread over orders of magnitude, to hit each step of the replacement
+	in.halt(ctx, node, false)
+	in.step(func() error { return in.Machines.RevertDisk(node) })
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -62,6 +63,7 @@ func (in *Injector) Round(ctx context.Context, kind string, number int) error {
 
 	in.err = errors.Join(in.err, r.clients.Audit(ctx)) // also after a failure, to name the lost messages
 	r.clients.Stop()
+	in.err = errors.Join(in.err, r.recordForwarding())
 	r.compareReplicas(ctx)
 	r.step(func() error { return r.clients.DeleteQueues(ctx) })
 	r.step(func() error { return in.Clients.Backlog(1).Remove(ctx, true) }) // a revert may have brought it back
@@ -84,6 +86,7 @@ func (r round) copyDisks(ctx context.Context) {
 		r.awaitReplication(ctx)
 		r.record(history.Event{Type: history.DiskCopied, Node: node})
 		r.copyDisk(ctx, node)
+		r.recordPlacements(r.placements(ctx))
 		if i < len(r.reverted)-1 && r.oneIn(3) {
 			continue
 		}
@@ -112,10 +115,14 @@ func (r round) revert(ctx context.Context) {
 	r.note("reverting %v; starting %v at once and %v late", r.reverted, early, late)
 
 	r.awaitReplication(ctx)
+	seen := r.Recorder.Now()
+	placed := r.placements(ctx)
 	for _, node := range stopped {
 		r.halt(ctx, node, false)
 	}
 	r.sleep(ctx, downtime)
+	maps.DeleteFunc(placed, func(queue string, _ history.Placement) bool { return r.clients.MoveRequested(queue, seen) })
+	r.recordPlacements(placed)
 	r.record(history.Event{Type: history.DisksReverted, Nodes: r.reverted})
 	for _, node := range r.reverted {
 		r.step(func() error { return r.Machines.RevertDisk(node) })
@@ -147,6 +154,7 @@ func (r round) poll(ctx context.Context, try func([]history.Replica) error) erro
 
 // awaitReplication waits until every disk has all that the clients have seen so far, and records that.
 func (r round) awaitReplication(ctx context.Context) {
+	r.recordPlacements(r.placements(ctx))
 	since := r.Recorder.Now()
 	var wanted map[uint64]uint64
 	r.step(func() error {

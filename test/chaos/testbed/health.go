@@ -46,9 +46,12 @@ var (
 	corruptionMetric = regexp.MustCompile(`(?m)^warren_(log_damages_total|replicas_rebuilt_total|replicas_damaged)(\{.*\})? [1-9].*`)
 )
 
+// Log returns everything that the node's processes have logged.
+func (n *Node) Log() ([]byte, error) { return os.ReadFile(n.log) }
+
 // CorruptionReport returns a log line or a metric with which the node has reported corrupt data, or "" if there is none.
 func (n *Node) CorruptionReport(ctx context.Context) (string, error) {
-	log, logErr := os.ReadFile(n.log)
+	log, logErr := n.Log()
 	metrics, err := n.get(ctx, metricsPort, "/metrics")
 	return cmp.Or(string(corruptionLine.Find(log)), string(corruptionMetric.Find(metrics))), errors.Join(logErr, err)
 }

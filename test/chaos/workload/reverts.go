@@ -34,9 +34,11 @@ type RevertRound struct {
 	stop, stopLoad   context.CancelFunc
 	startConsumer    func(queue string, node int)
 	deferred         []string
+	requests         moveRequests
 
 	mu        sync.Mutex
 	queues    []string
+	arguments amqp.Table              // of all queues
 	confirmed map[route]time.Duration // when the newest confirmed message was sent
 }
 
@@ -49,6 +51,7 @@ type route struct {
 // StartRevertRound starts the clients of a round that has no queues yet. The caller must call Stop.
 func (c *Clients) StartRevertRound(ctx context.Context, number int, moveQueues bool) *RevertRound {
 	r := &RevertRound{c: c, prefix: fmt.Sprintf("revert%d-", number), moveQueues: moveQueues, confirmed: map[route]time.Duration{}}
+	r.requests.open, r.requests.ended = map[string]int{}, map[string]time.Duration{}
 	ctx, r.stop = context.WithCancel(ctx)
 	r.startConsumer = func(queue string, node int) { r.running.Go(func() { r.consume(ctx, queue, node) }) }
 	load, stopLoad := context.WithCancel(ctx)
@@ -59,24 +62,32 @@ func (c *Clients) StartRevertRound(ctx context.Context, number int, moveQueues b
 	if moveQueues {
 		operator := c.mover(func(queue string) bool { return !strings.HasSuffix(queue, movingSuffix) })
 		operator.Seed += uint64(number)
+		operator.Call = r.trackMoves()
 		r.loading.Go(func() { operator.Run(load) })
 	}
 	return r
+}
+
+// AddOneReplicaQueue declares the round's only queue, which has one replica.
+func (r *RevertRound) AddOneReplicaQueue(ctx context.Context, node int) error {
+	r.mu.Lock()
+	r.arguments = amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)}
+	r.mu.Unlock()
+	return r.AddQueue(ctx, node)
 }
 
 // AddQueue declares a new queue through a node.
 func (r *RevertRound) AddQueue(ctx context.Context, node int) error {
 	number := len(r.listQueues()) + 1
 	queue, consumed := fmt.Sprint(r.prefix, "q", number), number%3 == 0
-	// With more nodes than replicas, a revert excuses more in a queue that moves. Half of the queues therefore stay.
-	moving := r.moveQueues && (len(r.c.hosts) <= history.Replicas || number%2 == 1)
-	if moving {
+	// With more nodes than replicas, a revert can erase all earlier messages of a queue that moves. Half of the queues therefore stay.
+	if r.moveQueues && (len(r.c.hosts) <= history.Replicas || number%2 == 1) {
 		queue += movingSuffix
 	}
-	if err := r.c.retry(ctx, func() error { return r.c.request(ctx, node, declaration(queue)) }); err != nil {
+	if err := r.c.retry(ctx, func() error { return r.c.request(ctx, node, r.declaration(queue)) }); err != nil {
 		return fmt.Errorf("declare %s through n%d: %w", queue, node, err)
 	}
-	r.c.rec.Record(history.Event{Type: history.Declare, Queue: queue, Rules: &history.Rules{Deferred: !consumed, Ordered: !consumed, Moving: moving}})
+	r.c.rec.Record(history.Event{Type: history.Declare, Queue: queue, Rules: &history.Rules{Deferred: !consumed, Ordered: !consumed}})
 	if consumed {
 		r.startConsumer(queue, r.c.after(1, number/3))
 	} else {
@@ -88,9 +99,12 @@ func (r *RevertRound) AddQueue(ctx context.Context, node int) error {
 	return nil
 }
 
-func declaration(queue string) func(*amqp.Channel) error {
+func (r *RevertRound) declaration(queue string) func(*amqp.Channel) error {
+	r.mu.Lock()
+	arguments := r.arguments
+	r.mu.Unlock()
 	return func(ch *amqp.Channel) error {
-		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
+		_, err := ch.QueueDeclare(queue, true, false, false, false, arguments)
 		return err
 	}
 }
@@ -128,7 +142,7 @@ func (r *RevertRound) send(ch *amqp.Channel, returns <-chan amqp.Return, to rout
 	}
 	if !acked || returned {
 		r.c.rec.Record(history.Event{Type: history.Unconfirmed, Client: client, Seq: seq})
-		return declaration(to.queue)(ch) // fails if the channel is closed
+		return r.declaration(to.queue)(ch) // fails if the channel is closed
 	}
 	r.c.rec.Record(history.Event{Type: history.Confirm, Client: client, Seq: seq})
 	r.mu.Lock()
@@ -139,7 +153,7 @@ func (r *RevertRound) send(ch *amqp.Channel, returns <-chan amqp.Return, to rout
 
 func (r *RevertRound) consume(ctx context.Context, queue string, node int) {
 	r.c.reconnecting(ctx, node, func(s *session) {
-		if s.do(declaration(queue)) != nil {
+		if s.do(r.declaration(queue)) != nil {
 			return
 		}
 		sub, err := r.c.subscribe(s, node, queue, queue, drainPrefetch, nil)
