@@ -149,6 +149,10 @@ type Config struct {
 	Engines func() map[uint64]*leader.Engine
 	// Restarted is set if this node has run before. Searches then report that it has lost its earlier record of removals.
 	Restarted bool
+	// ForgetReplaced removes a node's earlier data directories from the cluster, and returns their number. Without force, it may fail with
+	// ErrNeeded. It is optional.
+	ForgetReplaced func(ctx context.Context, node string, force bool) (int, error)
+
 	// AwaitDeletions runs before each request. It waits until the definitions omit the temporary queues that clients have deleted. It is
 	// optional.
 	AwaitDeletions func(context.Context)

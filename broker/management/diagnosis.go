@@ -58,7 +58,9 @@ func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *n
 	}
 	f.Cluster.WaitingQueues = waitingQueues(s.defs, cluster, req.VHosts)
 	for _, q := range sum.Leaderless {
-		f.Cluster.LeaderlessQueues = append(f.Cluster.LeaderlessQueues, q.Name)
+		if !slices.ContainsFunc(cluster.Groups, func(g health.Group) bool { return g.ID == q.group && g.NeedsDirectory() }) {
+			f.Cluster.LeaderlessQueues = append(f.Cluster.LeaderlessQueues, q.Name)
+		}
 	}
 	for _, part := range r.stuck {
 		for _, c := range part.Blocked {

@@ -32,6 +32,26 @@ func (w *world) ForgetNode(_ context.Context, node string, force bool) error {
 	return nil
 }
 
+// forgetReplaced gives n2 an earlier data directory, which is needed.
+func (w *world) forgetReplaced(_ context.Context, node string, force bool) (int, error) {
+	switch {
+	case node != "n2":
+		return 0, nil
+	case !force:
+		return 0, ErrNeeded
+	}
+	return 1, nil
+}
+
+func TestForgetReplacedRoute(t *testing.T) {
+	newWorld(t).steps([]step{
+		{"DELETE /api/warren/nodes/n1/replaced?force=true", 200, `{"directories":0}`},
+		{"DELETE /api/warren/nodes/n2/replaced", 412, `{"error":"precondition_failed","reason":"an earlier data directory of node n2`},
+		{"DELETE /api/warren/nodes/n2/replaced?force=true", 200, `{"directories":1}`},
+		{"DELETE /api/warren/nodes/n3/replaced", 404, objectNotFound},
+	})
+}
+
 func TestForgetNodeRoute(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{

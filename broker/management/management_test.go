@@ -107,7 +107,7 @@ func newWorld(t testing.TB) *world {
 	w.server, err = New(Config{
 		Definitions: w, Access: w, Queues: w, Clients: w, Nodes: w, Door: w, Messages: w, Replicas: &w.replicas, Balancer: &w.balancer, Authenticator: checker, Local: local{w}, Observer: w,
 		MQTT: testMQTT(), Streams: w.streams.config(), Firehose: new(tracedVHosts), Retirements: new(retirements),
-		StandbyOperator: new(fakeStandby), StandbyLink: new(fakeStandby), Moves: new(fakeMoves),
+		StandbyOperator: new(fakeStandby), StandbyLink: new(fakeStandby), Moves: new(fakeMoves), ForgetReplaced: w.forgetReplaced,
 		Timeout: 10 * time.Minute, // most tests run in real time, possibly on a slow machine
 		Health:  func() Health { return w.health }, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	})

@@ -104,6 +104,8 @@ type nodeRemovalAPI struct {
 	queueGroups *groupAPI
 	queues      *queueAPI
 	timeout     time.Duration // of one report
+
+	forgetReplaced func(ctx context.Context, node string, force bool) (int, error)
 }
 
 func (s *nodeRemovalAPI) routes() []api.Route {
@@ -115,6 +117,8 @@ func (s *nodeRemovalAPI) routes() []api.Route {
 		{Match: "GET" + path, Tag: api.Administrator, Cost: api.Total, Unreserved: true, Handler: s.get, Response: nodeRemovalJSON{}},
 		{Match: "PUT" + path, Tag: api.Administrator, Cost: api.Total, Handler: s.start, Query: "delete_non_durable", Response: nodeRemovalJSON{}},
 		{Match: "DELETE" + path, Tag: api.Administrator, Handler: s.cancel},
+		// An older node would ignore a new parameter of DELETE /api/warren/nodes/{node}, and remove the node itself.
+		{Match: "DELETE /api/warren/nodes/{node}/replaced", Tag: api.Administrator, Handler: s.forgetDirectories, Query: "force", Response: forgottenJSON{}},
 	}
 }
 
@@ -156,6 +160,28 @@ func (s *nodeRemovalAPI) cancel(w http.ResponseWriter, r *http.Request, p api.Pa
 	}
 	s.audit.Record(r, "node.remove.cancel", "node", p["node"])
 	return api.Done(w, false)
+}
+
+type forgottenJSON struct {
+	Directories int `json:"directories"` // the number of data directories that this request has removed
+}
+
+// forgetDirectories removes a node's replaced data directories from the cluster.
+func (s *nodeRemovalAPI) forgetDirectories(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	node, force := p["node"], r.URL.Query().Get("force") == "true"
+	if s.forgetReplaced == nil || !slices.Contains(s.nodes.Names(), node) {
+		return api.ErrMissing
+	}
+	s.audit.Record(r, "node.forget.replaced", "node", node, "force", force)
+	removed, err := s.forgetReplaced(r.Context(), node, force)
+	switch {
+	case errors.Is(err, ErrNeeded):
+		return api.NewError(http.StatusPreconditionFailed, "precondition_failed",
+			"an earlier data directory of node "+node+" may hold the only copy of messages; start the node on that directory, or use force if it is lost")
+	case err != nil:
+		return api.Unavailable(err)
+	}
+	return api.Reply(w, forgottenJSON{removed})
 }
 
 // awaitRebuild waits until the replicas of a forgotten node have been rebuilt, or a new node has joined under its name.

@@ -93,6 +93,8 @@ type leaderlessQueue struct {
 	VHost   string   `json:"vhost"`
 	Members []string `json:"members"` // nodes with a replica
 	Online  []string `json:"online"`  // the members that can vote; an election needs a majority
+
+	group uint64
 }
 
 type stuckQueue struct {
@@ -243,7 +245,7 @@ func (s *stuckAPI) leaderlessQueues(groups []groupJSON, vhosts []string) (list [
 	for _, plan := range s.nodes.Groups() {
 		i := slices.IndexFunc(groups, func(g groupJSON) bool { return g.ID == plan.ID })
 		if i >= 0 && groups[i].State == "no leader" {
-			byGroup[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: groups[i].electors()}
+			byGroup[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: groups[i].electors(), group: plan.ID}
 		}
 	}
 	if len(byGroup) == 0 {

@@ -159,6 +159,7 @@ func (s *Server) wireCluster(defs api.Catalog, peers nodequery.Client) {
 	s.queueGroups = &groupAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas, health: cfg.Health, mqtt: cfg.MQTT.Store}
 	s.nodeAPI.removals = &nodeRemovalAPI{
 		defs: defs, audit: s.audit, nodes: cfg.Nodes, retirements: cfg.Retirements, queueGroups: s.queueGroups, queues: s.queues, timeout: cfg.Timeout,
+		forgetReplaced: cfg.ForgetReplaced,
 	}
 	s.rebalancer = &rebalanceAPI{
 		defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas,

@@ -106,7 +106,23 @@ func (nr *nodeRemover) Forget(ctx context.Context, name string, force bool) erro
 	case force && len(named) > 1: // the node may only be restarting, and its current directory may have the only copy of other queues
 		named = slices.DeleteFunc(slices.Clone(named), func(n Node) bool { return !superseded(named, n.ID) })
 	}
-	for _, n := range named {
+	return nr.forgetServers(ctx, named, alive, force)
+}
+
+// ForgetReplaced is like Forget, but removes only the node's earlier data directories, and returns their number. It never removes the
+// node itself or a running server, so it is safe to repeat.
+func (nr *nodeRemover) ForgetReplaced(ctx context.Context, name string, force bool) (int, error) {
+	if err := nr.reads.Current(ctx); err != nil { // an earlier directory may just have taken the name back
+		return 0, err
+	}
+	nodes, alive := nr.local.Nodes(), nr.cfg.living()
+	replaced := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.Name != name || alive[n.ID] || !superseded(nodes, n.ID) })
+	return len(replaced), nr.forgetServers(ctx, replaced, alive, force)
+}
+
+func (nr *nodeRemover) forgetServers(ctx context.Context, servers []Node, alive map[string]bool, force bool) error {
+	for _, n := range servers {
+		name := n.Name
 		if n.ID == nr.cfg.Self.ID || (alive[n.ID] && !force) {
 			return fmt.Errorf("%s: %w", name, ErrAlive)
 		}

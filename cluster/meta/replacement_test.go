@@ -160,3 +160,30 @@ func TestGivingUpADirectoryKeepsTheCurrentOneOfARestartingNode(t *testing.T) {
 		}
 	})
 }
+
+func TestGivingUpReplacedDirectoriesIsSafeToRepeat(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		nodes := c.addAll(noReplicas, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		m, old := nodes[0].running(), nodes[2]
+		old.groupOfSize(t, 1, "only")
+		old.stop()
+		current := c.addAll(noReplicas, "c")[0]
+		time.Sleep(time.Minute)
+		if _, err := m.ForgetReplaced(t.Context(), "c", false); !errors.Is(err, ErrNeeded) {
+			t.Errorf("without force: %v, want ErrNeeded", err)
+		}
+		for i, want := range []int{1, 0, 0} {
+			if i == 2 {
+				current.stop()
+				time.Sleep(time.Minute)
+			}
+			removed, err := m.ForgetReplaced(t.Context(), "c", true)
+			_, hasOld := m.Node(old.id())
+			if _, hasCurrent := m.Node(current.id()); removed != want || err != nil || hasOld || !hasCurrent {
+				t.Fatalf("call %d removed %d directories, %v; want %d. The nodes are %+v", i, removed, err, want, m.Nodes())
+			}
+		}
+	})
+}

@@ -289,7 +289,7 @@ func exampleArguments() map[string][]string {
 		"export_definitions":           {"definitions.json", "--only-vhost shop shop.json"},
 		"find_message":                 {"--message-id order-17", "-p shop --header customer=42 --queue orders"},
 		"follow":                       {"https://standby@east:15671 --from-password-file secret.txt"},
-		"forget_cluster_node":          {"n3"},
+		"forget_cluster_node":          {"n3", "n3 --replaced --force"},
 		"grow":                         {`n4 all --queue-pattern '^orders\.'`},
 		"grow_to_count":                {"5 all"},
 		"import_definitions":           {"definitions.json"},

@@ -21,19 +21,24 @@ const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's proces
 
 // memberCommands returns the commands that manage cluster members.
 func memberCommands() []*command {
-	var force, offline bool
+	var force, offline, replaced bool
 	return []*command{
 		removeNodeCommand(),
 		{
-			use: "forget_cluster_node [--force] [--offline] <existing_cluster_member_node>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl,
+			use: "forget_cluster_node [--force] [--offline] [--replaced] <existing_cluster_member_node>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl,
 			defaultTimeout: removalTimeout, short: "Removes a stopped node from the cluster and re-creates its replicas on other nodes",
 			long: "The command returns when the new replicas are up to date, or when no node is available to hold them. " +
-				"If it times out (exit code 75), the node has been removed, and `warrenctl remove_node` with the same name keeps waiting.",
+				"If it times out (exit code 75), the node has been removed, and `warrenctl remove_node` with the same name keeps waiting.\n\n" +
+				"With --replaced, the node stays a member. The command removes only its earlier data directories, returns at once, and is safe to repeat.",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&force, "force", false, "remove the node even if it appears to be running or holds the only replica of some queues")
+				f.BoolVar(&replaced, "replaced", false, "remove only the earlier data directories of a node that has started on another one")
 				f.BoolVar(&offline, "offline", false, "ignored; the target node must be running, because removing a node requires a majority")
 			},
 			run: func(c *call, args []string) error {
+				if replaced {
+					return forgetReplaced(c, args[0], force)
+				}
 				err := forgetNode(c, args[0], force)
 				if offline && errors.Is(err, control.ErrUnreachable) { // RabbitMQ's --offline edits a stopped node's files, which Warren does not support
 					return &failure{code: exitUnavailable, text: "--offline is not supported: removing a node requires a running majority of the cluster. " +
@@ -89,6 +94,19 @@ func forgetNode(c *call, name string, force bool) error {
 		}
 	}
 	return c.succeeded(err)
+}
+
+func forgetReplaced(c *call, name string, force bool) error {
+	c.out.banner("Removing the earlier data directories of node %s from the cluster ...", name)
+	var removed struct{ Directories int }
+	err := c.node.Request(c.ctx, http.MethodDelete, control.Path("warren", "nodes", name, "replaced")+fmt.Sprint("?force=", force), struct{}{}, &removed)
+	if err != nil {
+		return orMissing(err, &failure{code: exitUnavailable, text: "Node '" + name + "' is not in the cluster."})
+	}
+	if removed.Directories == 0 {
+		return c.finished(nil, "Node %s has no earlier data directory in the cluster. Nothing was changed.", name)
+	}
+	return c.finished(nil, "The cluster no longer waits for an earlier data directory of node %s.", name)
 }
 
 // hookTimeoutMin is the shortest timeout, in seconds, that marks a wait in a pod as the preStop hook of RabbitMQ's cluster operator.

@@ -63,7 +63,12 @@ func (p recoveryPlan) erases() string {
 func (p recoveryPlan) allMessages() string {
 	const retained = "ALL retained MQTT messages of the cluster"
 	queued := fmt.Sprintf("ALL messages of its %d queues", p.Queues)
+	if p.Queues == 1 {
+		queued = "ALL messages of its queue"
+	}
 	switch {
+	case !p.StoresRetained && p.Queues == 0:
+		return "ALL messages of its orphaned queues, if it has any"
 	case !p.StoresRetained:
 		return queued
 	case p.Queues == 0:
@@ -98,7 +103,8 @@ func recoveryCommands() []*command {
 			"dead-letter exchange, but no other argument and no binding. Policies that match its name apply, and can remove messages.",
 		run: func(c *call, args []string) error {
 			c.out.banner("Recovering the orphaned queue ...")
-			return c.node.Post(c.ctx, control.Path("warren", "orphans", c.vhost, args[1]), map[string]string{"id": args[0]}, nil)
+			err := c.node.Post(c.ctx, control.Path("warren", "orphans", c.vhost, args[1]), map[string]string{"id": args[0]}, nil)
+			return c.finished(err, "Queue '%s' in vhost '%s' now has the messages of the orphaned queue %s.", args[1], c.vhost, args[0])
 		},
 	}, {
 		use: "force_standalone_khepri_boot", section: clustering, tools: inCtl,

@@ -33,6 +33,22 @@ func (d *Dir) MarkReplaced(then Plan) error {
 // SetAside returns the subdirectory to which Open has moved the data after MarkReplaced, or "".
 func (d *Dir) SetAside() string { return d.aside }
 
+// ReplacedData lists the subdirectories with the data of earlier identities.
+func (d *Dir) ReplacedData() (paths []string, err error) {
+	for _, part := range []string{"", "log", "meta", "groups"} {
+		entries, err := os.ReadDir(filepath.Join(d.path, part))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name(), asidePrefix) {
+				paths = append(paths, filepath.Join(d.path, part, e.Name()))
+			}
+		}
+	}
+	return paths, nil
+}
+
 // setAside moves the data into the named subdirectory. It is safe to repeat after a crash.
 func (d *Dir) setAside(name string) error {
 	d.aside = filepath.Join(d.path, name)

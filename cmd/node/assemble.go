@@ -77,7 +77,8 @@ type builder struct {
 	// certificates lists the certificates in use. Each component adds its own when it is opened.
 	certificates certs.Inventory
 	// awaitsClaim is set for a new node that forms its own cluster unless an existing cluster claims it.
-	awaitsClaim bool
+	awaitsClaim  bool
+	replacedData []string // see keptData
 
 	stores    datadir.Stores
 	clock     *cluster.Clock
@@ -280,6 +281,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		SegmentGaps: func(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error) {
 			return b.cluster.Host.SegmentGaps(ctx, serverID, group)
 		},
+
 		MQTTLimits: b.cfg.Protocols.MQTTLimits, Events: b.outboxes.Events,
 
 		GroupsPerNode: b.cfg.GroupsPerNode, Replicas: b.cfg.Replicas, PlacesQueues: b.cfg.QueuesPerGroup > 0 || b.cfg.BalanceQueues,

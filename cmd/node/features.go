@@ -59,7 +59,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, Certificates: b.certificateHealth(),
-		ObjectStore: b.objectStore, Claim: b.claim, Reverts: b.cluster.Reverts, Orphans: b.cluster.Engines.Orphans,
+		ObjectStore: b.objectStore, Claim: b.claim, Reverts: b.cluster.Reverts, Orphans: b.cluster.Engines.Orphans, ReplacedData: b.keptData,
 		Links: b.peerLinks, Throttling: b.slowNodes.Throttling, OpenFileLimit: b.cfg.openFileLimit, GoneAddresses: b.addresses.Gone,
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
@@ -171,8 +171,8 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,
 		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose, Removals: b.removed,
 		Engines: b.cluster.Engines.All, Restarted: b.cluster.Self.Epoch > 1, Streams: b.streamManagement(),
-		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement},
-		Capture:     capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
+		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement}, ForgetReplaced: operator.Nodes{Meta: b.cluster.Meta}.ForgetReplaced,
+		Capture: capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		MaxEventStreams: c.httpConns.management / 2, // the other half stays free for requests
 		StandbyOperator: b.standbyAdmin, StandbyLink: b.roles, Unreplicated: b.unreplicated, Moves: b.moves,
 		Closed:    func() (string, []string) { return b.gate.Refusal(), b.gate.LocalUsers() },

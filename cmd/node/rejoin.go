@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"os"
+	"slices"
 
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
@@ -22,11 +25,25 @@ func (b *builder) assembleRejoin() error {
 			Loss: "the messages that an operator has given up by force, and those of orphaned queues; that subdirectory may hold their only copy",
 		})
 	}
+	if b.dir != nil {
+		var err error
+		if b.replacedData, err = b.dir.ReplacedData(); err != nil {
+			return err
+		}
+	}
 	if !b.startsEmpty() {
 		return nil
 	}
 	b.awaitsClaim = b.cfg.Secret != "" && b.discovery.Expect == 1 && !b.discovery.Seeded
 	return b.dir.MarkClaimable()
+}
+
+// keptData returns the replaced data that an operator has not removed since the start. Usually there was none, and the disk is not touched.
+func (b *builder) keptData() []string {
+	return slices.DeleteFunc(slices.Clone(b.replacedData), func(path string) bool {
+		_, err := os.Lstat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	})
 }
 
 // startsEmpty reports whether the node has never belonged to a cluster, and no command has told it which cluster to form or join.

@@ -72,7 +72,8 @@ func (c *Cluster) problems() (found []Problem) {
 		found = append(found, Problem{Kind: NoMetadataMajority, Summary: noMajority, Meta: true})
 	}
 	found = append(found, c.missingDirectories()...)
-	if ids := c.groupsWhere(func(g *Group) bool { return g.Status == GroupNoLeader }); len(ids) > 0 {
+	// No election can help a group that waits for a directory.
+	if ids := c.groupsWhere(func(g *Group) bool { return g.Status == GroupNoLeader && !g.NeedsDirectory() }); len(ids) > 0 {
 		found = append(found, Problem{Kind: NoLeader, Summary: noLeader + queueGroups(len(ids)), Groups: ids})
 	}
 	found = append(found, c.replicaProblems()...)

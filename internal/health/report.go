@@ -44,6 +44,8 @@ type Report struct {
 	Reverts []Revert `json:"reverts,omitempty"` // those of the last day, oldest first
 	Orphans []Orphan `json:"orphans,omitempty"` // in the queue groups that the node leads
 
+	ReplacedData []string `json:"replaced_data,omitempty"` // the paths of the subdirectories with the data of replaced data directories
+
 	// The stream segment files that the node keeps until an operator deletes them.
 	SetAsideFiles uint64 `json:"set_aside_files,omitempty"`
 	SetAsideBytes uint64 `json:"set_aside_bytes,omitempty"`

@@ -6,8 +6,11 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,6 +88,53 @@ func TestOnlyAnOperatorGivesUpTheOnlyCopy(t *testing.T) {
 	if kept, err := filepath.Glob(filepath.Join(n3.Dir, "replaced-*", "log", "*.seg")); err != nil || len(kept) == 0 {
 		t.Errorf("the replaced directory's log was not kept: %v", err)
 	}
+	w.insist(ctx, t, n1, "Nothing was changed", "forget_cluster_node", "--replaced", "--force", n3.Name)
+
+	restart(func() error { return nil })
+	w.awaitDoctor(ctx, t, n1, "replaced_data_kept", true)
+	kept, err := filepath.Glob(filepath.Join(n3.Dir, "replaced-*"))
+	must(t, err)
+	must(t, os.Rename(kept[0], n3.Dir+".saved"))
+	w.awaitDoctor(ctx, t, n1, "replaced_data_kept", false)
+}
+
+// awaitDoctor returns the first report that has a text, or lacks it.
+func (w *Warren) awaitDoctor(ctx context.Context, t *testing.T, n *Node, text string, present bool) string {
+	t.Helper()
+	for poll := time.Tick(pollEvery); ; <-poll {
+		doctor := exec.CommandContext(ctx, w.binary, "ctl", "--data", n.Dir, "doctor", "--formatter", "json")
+		doctor.Env = Environment()
+		out, err := doctor.CombinedOutput()
+		if report := string(out); strings.Contains(report, `"verdict"`) && strings.Contains(report, text) == present {
+			return report
+		}
+		if ctx.Err() != nil {
+			t.Fatalf("doctor's report should have %q: %t; got %v\n%s", text, present, err, out)
+		}
+	}
+}
+
+func TestAnOrphanIsRecoveredWithTheCommand(t *testing.T) {
+	t.Parallel()
+	const messages = 5
+	ctx := guarded(t)
+	w := NewForTest(t, Options{Size: 1})
+	n := w.Nodes[0]
+	meta, earlier := filepath.Join(n.Dir, "meta"), n.Dir+".meta"
+	must(t, w.Start(ctx))
+	must(t, w.Stop(ctx))
+	must(t, os.CopyFS(earlier, os.DirFS(meta)))
+	must(t, w.Start(ctx))
+	fillQueue(ctx, t, n, "payroll", messages)
+	must(t, w.Stop(ctx))
+	must(t, errors.Join(os.RemoveAll(meta), os.Rename(earlier, meta)))
+	must(t, w.Start(ctx))
+
+	report := w.awaitDoctor(ctx, t, n, "orphaned_queue", true)
+	id := regexp.MustCompile(`recover_orphaned_queue (\d+)`).FindStringSubmatch(report)[1]
+	w.insist(ctx, t, n, "Queue 'found' in vhost '/' now has the messages", "recover_orphaned_queue", id, "found", "--vhost", "/")
+	take(ctx, t, openChannel(t, n), "found", messages)
+	w.awaitDoctor(ctx, t, n, "orphaned_queue", false)
 }
 
 // n1 loses its disk while its peers are down, and accepts messages. The peers then restart, with seeds that do not name n1.

@@ -99,6 +99,9 @@ func TestQueuesWaitForDisksThatWereNotMounted(t *testing.T) {
 				t.Errorf("the doctor's report lacks %q: %s", want, report)
 			}
 		}
+		if strings.Contains(report, `"kind":"no_leader"`) {
+			t.Errorf("the doctor's report promises an election: %s", report)
+		}
 		for m, disk := range own {
 			m.Stop()
 			m.disk = disk

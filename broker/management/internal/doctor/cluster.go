@@ -140,8 +140,7 @@ func (c *Cluster) explainMissingDirectory(f *Finding, p *health.Problem) {
 	}
 	giveUp := "warrenctl recover_queues --force"
 	if p.Cause == health.MessagesUnavailable {
-		giveUp = "warrenctl forget_cluster_node --force " + p.Node +
-			". Run that command only once, and only while doctor reports this finding, because otherwise it removes the node itself"
+		giveUp = "warrenctl forget_cluster_node --replaced --force " + p.Node
 	}
 	f.Remedy = "Stop " + p.Node + ", mount the volume with that directory, and start the node. " +
 		"If the directory is lost, give up the messages that only it has with " + giveUp + "."

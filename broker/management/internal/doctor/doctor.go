@@ -134,7 +134,7 @@ func (f *Facts) beyondHealth() []Finding {
 	if f.OnlyHealth {
 		return nil
 	}
-	return slices.Concat(f.Cluster.fullHTTPPorts(), f.Cluster.leftovers(), f.reverts(), f.orphans())
+	return slices.Concat(f.Cluster.fullHTTPPorts(), f.Cluster.leftovers(), f.reverts(), f.orphans(), f.Cluster.replacedData())
 }
 
 func (f *Facts) splitSilenced(all []Finding) (found, silenced []Finding) {

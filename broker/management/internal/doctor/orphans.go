@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // orphans reports the queues whose declaration is lost. It names only those in the user's virtual hosts.
@@ -19,6 +20,8 @@ func (f *Facts) orphans() (found []Finding) {
 				"Then consume the messages, or delete the queue.", o.ID),
 		}
 		if slices.Contains(f.VHosts, o.VHost) {
+			one.Remedy = fmt.Sprintf("Run warrenctl recover_orphaned_queue %d NAME --vhost '%s', with an unused name. "+
+				"Then consume the messages, or delete the queue.", o.ID, strings.ReplaceAll(o.VHost, "'", `'\''`))
 			one.VHost, one.Queue = o.VHost, o.Name
 			one.Summary = fmt.Sprintf("Queue '%s' in vhost '%s' has %s, but its declaration is lost", o.Name, o.VHost, count(o.Messages, "message"))
 		}

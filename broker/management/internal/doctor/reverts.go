@@ -35,3 +35,20 @@ func (f *Facts) reverts() (found []Finding) {
 	}
 	return found
 }
+
+// replacedData reports the data that nodes have set aside, until an operator removes it.
+func (c *Cluster) replacedData() (found []Finding) {
+	for _, n := range c.Health.Nodes {
+		if n.Report == nil || len(n.Report.ReplacedData) == 0 {
+			continue
+		}
+		found = append(found, Finding{
+			Kind: "replaced_data_kept", Severity: Warning, Node: n.Name,
+			Summary:  "Node " + n.Name + " keeps the data of a replaced data directory, which takes up disk space",
+			Evidence: []string{"The data is in " + list(n.Report.ReplacedData) + "."},
+			Remedy: "The data may hold the only copy of messages that an operator has given up, or that a restored snapshot has left without a queue. " +
+				"Move it to other storage, and keep it until you are sure that no message is missing. The node can keep running.",
+		})
+	}
+	return found
+}

@@ -52,6 +52,7 @@ type Config struct {
 	Links                  *Links
 	Reverts                *revert.Record
 	Orphans                func() []model.Orphan
+	ReplacedData           func() []string // see model.Report
 	Throttling             func() *model.Throttling
 	GoneAddresses          func() []string
 	OpenFileLimit          uint64 // see model.Report
@@ -112,7 +113,7 @@ func (c *Checker) FullReport() model.Report {
 	r.Links, r.OtherSecret = c.cfg.Links.report(slices.DeleteFunc(ids, c.cfg.Meta.Replaced)), c.cfg.Links.Members.OtherSecret()
 	r.Throttling, r.OutOfFiles, r.GoneAddresses = c.cfg.Throttling(), outOfFiles(), c.cfg.GoneAddresses()
 	r.FullHTTP, r.Reverts = c.cfg.Endpoints.FullHTTP(), c.cfg.Reverts.Events()
-	r.Orphans = c.cfg.Orphans()
+	r.Orphans, r.ReplacedData = c.cfg.Orphans(), c.cfg.ReplacedData()
 	return r
 }
 

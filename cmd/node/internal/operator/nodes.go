@@ -75,6 +75,15 @@ func (n Nodes) ForgetNode(ctx context.Context, name string, force bool) error {
 	return err
 }
 
+// ForgetReplaced implements management.Config.ForgetReplaced.
+func (n Nodes) ForgetReplaced(ctx context.Context, name string, force bool) (int, error) {
+	removed, err := n.Meta.ForgetReplaced(ctx, name, force)
+	if errors.Is(err, meta.ErrNeeded) {
+		err = management.ErrNeeded
+	}
+	return removed, err
+}
+
 // Groups returns the placement of the queue groups, using node names instead of ServerIDs.
 func (n Nodes) Groups() (list []management.GroupPlan) {
 	for _, g := range n.Meta.Groups() {
