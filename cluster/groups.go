@@ -88,6 +88,9 @@ func (g *Groups) pass(ctx context.Context) (again bool) {
 			continue
 		}
 		if r, ok := g.host.Group(info.ID); ok && r.Leader() == g.self {
+			if err := g.reportOrphans(ctx, info); err != nil && ctx.Err() == nil {
+				g.logger.Warn("failed to report orphaned queues to the meta group; will retry", "group", info.ID, "error", err)
+			}
 			err := g.lead(ctx, r, info)
 			again = again || err != nil
 			if err != nil && !errors.Is(err, group.ErrMoving) && ctx.Err() == nil {

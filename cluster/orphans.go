@@ -109,6 +109,17 @@ func describeOrphan(id queue.ID, group uint64, q *queue.Queue, isCopy bool) heal
 	return o
 }
 
+// HasOrphans reports whether a group has orphaned queues with messages. That is known only if this node leads the group and has searched it.
+func (e *Engines) HasOrphans(group uint64) (has, known bool) {
+	e.mu.RLock()
+	r, leads := e.running[group]
+	e.mu.RUnlock()
+	if !leads || r.reconciler.undefined.Load() == nil {
+		return false, false
+	}
+	return len(r.reconciler.orphans()) > 0, true
+}
+
 // Orphans lists the orphaned queues with messages in the groups that this node leads.
 func (e *Engines) Orphans() (list []health.Orphan) {
 	e.mu.RLock()

@@ -20,6 +20,23 @@ type StoredGroups struct {
 	IDs     func() []uint64
 	Level   func() uint64 // the cluster level
 	Reverts *revert.Record
+
+	HasOrphans func(group uint64) (has, known bool)
+	SetOrphans func(ctx context.Context, group uint64, present bool) error
+}
+
+// reportOrphans tells the meta group whether a group that this node leads has orphaned queues with messages.
+func (g *Groups) reportOrphans(ctx context.Context, info meta.GroupInfo) error {
+	if g.Stored == nil || g.Stored.HasOrphans == nil {
+		return nil
+	}
+	has, known := g.Stored.HasOrphans(info.ID)
+	if !known || has == info.Orphans {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	return g.Stored.SetOrphans(ctx, info.ID, has)
 }
 
 // restoreUnknown defines each stored group that the meta group lacks.

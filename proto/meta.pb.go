@@ -1108,6 +1108,7 @@ type MetaCommand struct {
 	//	*MetaCommand_SetPair
 	//	*MetaCommand_PairProgress
 	//	*MetaCommand_Mirror
+	//	*MetaCommand_SetOrphans
 	Body isMetaCommand_Body `protobuf_oneof:"body"`
 	// From level 5: the epoch of the standby's follower that proposes the command. If it is set, the command applies
 	// only on a standby in that epoch, where it is exempt from the refusals of a closed or frozen cluster.
@@ -1412,6 +1413,15 @@ func (x *MetaCommand) GetMirror() *MetaMirror {
 	return nil
 }
 
+func (x *MetaCommand) GetSetOrphans() *MetaSetOrphans {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_SetOrphans); ok {
+			return x.SetOrphans
+		}
+	}
+	return nil
+}
+
 func (x *MetaCommand) GetFollowerEpoch() uint64 {
 	if x != nil {
 		return x.FollowerEpoch
@@ -1535,6 +1545,10 @@ type MetaCommand_Mirror struct {
 	Mirror *MetaMirror `protobuf:"bytes,43,opt,name=mirror,proto3,oneof"` // from level 5; needs follower_epoch
 }
 
+type MetaCommand_SetOrphans struct {
+	SetOrphans *MetaSetOrphans `protobuf:"bytes,50,opt,name=set_orphans,json=setOrphans,proto3,oneof"` // from level 7
+}
+
 func (*MetaCommand_Topology) isMetaCommand_Body() {}
 
 func (*MetaCommand_Form) isMetaCommand_Body() {}
@@ -1590,6 +1604,8 @@ func (*MetaCommand_SetPair) isMetaCommand_Body() {}
 func (*MetaCommand_PairProgress) isMetaCommand_Body() {}
 
 func (*MetaCommand_Mirror) isMetaCommand_Body() {}
+
+func (*MetaCommand_SetOrphans) isMetaCommand_Body() {}
 
 // MetaPairProgress stores the progress of a standby's copy, if the pair is still the one that it names.
 type MetaPairProgress struct {
@@ -2473,6 +2489,59 @@ func (x *MetaSetReplicas) GetIndex() uint64 {
 	return 0
 }
 
+// MetaSetOrphans is a group leader's report of whether the group has orphaned queues with messages.
+type MetaSetOrphans struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Present       bool                   `protobuf:"varint,2,opt,name=present,proto3" json:"present,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetaSetOrphans) Reset() {
+	*x = MetaSetOrphans{}
+	mi := &file_meta_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetaSetOrphans) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetaSetOrphans) ProtoMessage() {}
+
+func (x *MetaSetOrphans) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetaSetOrphans.ProtoReflect.Descriptor instead.
+func (*MetaSetOrphans) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *MetaSetOrphans) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *MetaSetOrphans) GetPresent() bool {
+	if x != nil {
+		return x.Present
+	}
+	return false
+}
+
 // MetaRenew forces recovery of a group that has permanently lost its majority, from one node's replica or
 // without data. It is ignored unless life is the group's next recovery epoch.
 type MetaRenew struct {
@@ -2487,7 +2556,7 @@ type MetaRenew struct {
 
 func (x *MetaRenew) Reset() {
 	*x = MetaRenew{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2568,7 @@ func (x *MetaRenew) String() string {
 func (*MetaRenew) ProtoMessage() {}
 
 func (x *MetaRenew) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2581,7 @@ func (x *MetaRenew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRenew.ProtoReflect.Descriptor instead.
 func (*MetaRenew) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MetaRenew) GetGroup() uint64 {
@@ -2547,14 +2616,15 @@ func (x *MetaRenew) GetEmpty() bool {
 type MetaStand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"` // ServerID
+	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`                                                                             // ServerID
+	Epochs        map[uint64]uint64      `protobuf:"bytes,3,rep,name=epochs,proto3" json:"epochs,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by group, the recovery epoch of that server's replica; from level 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MetaStand) Reset() {
 	*x = MetaStand{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2636,7 @@ func (x *MetaStand) String() string {
 func (*MetaStand) ProtoMessage() {}
 
 func (x *MetaStand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2649,7 @@ func (x *MetaStand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaStand.ProtoReflect.Descriptor instead.
 func (*MetaStand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MetaStand) GetClusterId() string {
@@ -2596,6 +2666,13 @@ func (x *MetaStand) GetServer() string {
 	return ""
 }
 
+func (x *MetaStand) GetEpochs() map[uint64]uint64 {
+	if x != nil {
+		return x.Epochs
+	}
+	return nil
+}
+
 type MetaUser struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2608,7 +2685,7 @@ type MetaUser struct {
 
 func (x *MetaUser) Reset() {
 	*x = MetaUser{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2697,7 @@ func (x *MetaUser) String() string {
 func (*MetaUser) ProtoMessage() {}
 
 func (x *MetaUser) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2710,7 @@ func (x *MetaUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUser.ProtoReflect.Descriptor instead.
 func (*MetaUser) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MetaUser) GetName() string {
@@ -2677,7 +2754,7 @@ type MetaPermission struct {
 
 func (x *MetaPermission) Reset() {
 	*x = MetaPermission{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2766,7 @@ func (x *MetaPermission) String() string {
 func (*MetaPermission) ProtoMessage() {}
 
 func (x *MetaPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2779,7 @@ func (x *MetaPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaPermission.ProtoReflect.Descriptor instead.
 func (*MetaPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MetaPermission) GetUser() string {
@@ -2753,7 +2830,7 @@ type MetaTopicPermission struct {
 
 func (x *MetaTopicPermission) Reset() {
 	*x = MetaTopicPermission{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2842,7 @@ func (x *MetaTopicPermission) String() string {
 func (*MetaTopicPermission) ProtoMessage() {}
 
 func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2855,7 @@ func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaTopicPermission.ProtoReflect.Descriptor instead.
 func (*MetaTopicPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MetaTopicPermission) GetUser() string {
@@ -2826,7 +2903,7 @@ type MetaUserLimits struct {
 
 func (x *MetaUserLimits) Reset() {
 	*x = MetaUserLimits{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +2915,7 @@ func (x *MetaUserLimits) String() string {
 func (*MetaUserLimits) ProtoMessage() {}
 
 func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +2928,7 @@ func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUserLimits.ProtoReflect.Descriptor instead.
 func (*MetaUserLimits) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MetaUserLimits) GetUser() string {
@@ -2878,18 +2955,20 @@ type MetaGroup struct {
 	Size          uint32                 `protobuf:"varint,6,opt,name=size,proto3" json:"size,omitempty"`
 	Term          uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"` // of the last report
 	Index         uint64                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`
-	Life          uint64                 `protobuf:"varint,9,opt,name=life,proto3" json:"life,omitempty"`      // recovery epoch: the number of forced recoveries
-	Heir          string                 `protobuf:"bytes,10,opt,name=heir,proto3" json:"heir,omitempty"`      // source of the latest forced recovery
-	Empty         bool                   `protobuf:"varint,11,opt,name=empty,proto3" json:"empty,omitempty"`   // that recovery started without data
-	Chosen        bool                   `protobuf:"varint,12,opt,name=chosen,proto3" json:"chosen,omitempty"` // an operator chose the preferred leader
-	Origin        uint64                 `protobuf:"varint,20,opt,name=origin,proto3" json:"origin,omitempty"` // differs between two groups that got the same ID; 0 below level 7
+	Life          uint64                 `protobuf:"varint,9,opt,name=life,proto3" json:"life,omitempty"`                                         // recovery epoch: the number of forced recoveries
+	Heir          string                 `protobuf:"bytes,10,opt,name=heir,proto3" json:"heir,omitempty"`                                         // source of the latest forced recovery
+	Empty         bool                   `protobuf:"varint,11,opt,name=empty,proto3" json:"empty,omitempty"`                                      // that recovery started without data
+	Chosen        bool                   `protobuf:"varint,12,opt,name=chosen,proto3" json:"chosen,omitempty"`                                    // an operator chose the preferred leader
+	Origin        uint64                 `protobuf:"varint,20,opt,name=origin,proto3" json:"origin,omitempty"`                                    // differs between two groups that got the same ID; 0 below level 7
+	Orphans       bool                   `protobuf:"varint,21,opt,name=orphans,proto3" json:"orphans,omitempty"`                                  // the group may have orphaned queues with messages
+	RecoveryStamp uint64                 `protobuf:"varint,22,opt,name=recovery_stamp,json=recoveryStamp,proto3" json:"recovery_stamp,omitempty"` // orders forced recoveries across histories; 0 below level 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MetaGroup) Reset() {
 	*x = MetaGroup{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2980,7 @@ func (x *MetaGroup) String() string {
 func (*MetaGroup) ProtoMessage() {}
 
 func (x *MetaGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2993,7 @@ func (x *MetaGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaGroup.ProtoReflect.Descriptor instead.
 func (*MetaGroup) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MetaGroup) GetId() uint64 {
@@ -3008,6 +3087,20 @@ func (x *MetaGroup) GetOrigin() uint64 {
 	return 0
 }
 
+func (x *MetaGroup) GetOrphans() bool {
+	if x != nil {
+		return x.Orphans
+	}
+	return false
+}
+
+func (x *MetaGroup) GetRecoveryStamp() uint64 {
+	if x != nil {
+		return x.RecoveryStamp
+	}
+	return 0
+}
+
 // MetaOrigin is one node's entry in the deduplication table.
 type MetaOrigin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3022,7 +3115,7 @@ type MetaOrigin struct {
 
 func (x *MetaOrigin) Reset() {
 	*x = MetaOrigin{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3034,7 +3127,7 @@ func (x *MetaOrigin) String() string {
 func (*MetaOrigin) ProtoMessage() {}
 
 func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3047,7 +3140,7 @@ func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaOrigin.ProtoReflect.Descriptor instead.
 func (*MetaOrigin) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MetaOrigin) GetId() string {
@@ -3113,7 +3206,7 @@ type MetaSnapshot struct {
 
 func (x *MetaSnapshot) Reset() {
 	*x = MetaSnapshot{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3218,7 @@ func (x *MetaSnapshot) String() string {
 func (*MetaSnapshot) ProtoMessage() {}
 
 func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3231,7 @@ func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSnapshot.ProtoReflect.Descriptor instead.
 func (*MetaSnapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MetaSnapshot) GetApplied() uint64 {
@@ -3290,7 +3383,7 @@ type MetaLedger struct {
 
 func (x *MetaLedger) Reset() {
 	*x = MetaLedger{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3395,7 @@ func (x *MetaLedger) String() string {
 func (*MetaLedger) ProtoMessage() {}
 
 func (x *MetaLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3408,7 @@ func (x *MetaLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaLedger.ProtoReflect.Descriptor instead.
 func (*MetaLedger) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MetaLedger) GetClusterId() string {
@@ -3437,7 +3530,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x122\n" +
 	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\x12%\n" +
-	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\xc2\v\n" +
+	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\x80\f\n" +
 	"\vMetaCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\btopology\x18\x02 \x01(\fH\x00R\btopology\x12)\n" +
@@ -3470,7 +3563,9 @@ const file_meta_proto_rawDesc = "" +
 	"\bimported\x18\x1e \x01(\tH\x00R\bimported\x12\x1b\n" +
 	"\bset_pair\x18) \x01(\fH\x00R\asetPair\x12B\n" +
 	"\rpair_progress\x18* \x01(\v2\x1b.warren.v1.MetaPairProgressH\x00R\fpairProgress\x12/\n" +
-	"\x06mirror\x18+ \x01(\v2\x15.warren.v1.MetaMirrorH\x00R\x06mirror\x12%\n" +
+	"\x06mirror\x18+ \x01(\v2\x15.warren.v1.MetaMirrorH\x00R\x06mirror\x12<\n" +
+	"\vset_orphans\x182 \x01(\v2\x19.warren.v1.MetaSetOrphansH\x00R\n" +
+	"setOrphans\x12%\n" +
 	"\x0efollower_epoch\x18( \x01(\x04R\rfollowerEpochB\x06\n" +
 	"\x04body\"t\n" +
 	"\x10MetaPairProgress\x12\x0e\n" +
@@ -3548,16 +3643,23 @@ const file_meta_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\tR\breplicas\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"_\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"@\n" +
+	"\x0eMetaSetOrphans\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x18\n" +
+	"\apresent\x18\x02 \x01(\bR\apresent\"_\n" +
 	"\tMetaRenew\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\x04R\x04life\x12\x12\n" +
 	"\x04heir\x18\x03 \x01(\tR\x04heir\x12\x14\n" +
-	"\x05empty\x18\x04 \x01(\bR\x05empty\"B\n" +
+	"\x05empty\x18\x04 \x01(\bR\x05empty\"\xb7\x01\n" +
 	"\tMetaStand\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
-	"\x06server\x18\x02 \x01(\tR\x06server\"\x84\x01\n" +
+	"\x06server\x18\x02 \x01(\tR\x06server\x128\n" +
+	"\x06epochs\x18\x03 \x03(\v2 .warren.v1.MetaStand.EpochsEntryR\x06epochs\x1a9\n" +
+	"\vEpochsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x84\x01\n" +
 	"\bMetaUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rpassword_hash\x18\x02 \x01(\fR\fpasswordHash\x12+\n" +
@@ -3580,7 +3682,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06limits\x18\x02 \x03(\v2%.warren.v1.MetaUserLimits.LimitsEntryR\x06limits\x1a9\n" +
 	"\vLimitsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb3\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf4\x02\n" +
 	"\tMetaGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\ainitial\x18\x02 \x03(\tR\ainitial\x12\x1a\n" +
@@ -3595,7 +3697,9 @@ const file_meta_proto_rawDesc = "" +
 	" \x01(\tR\x04heir\x12\x14\n" +
 	"\x05empty\x18\v \x01(\bR\x05empty\x12\x16\n" +
 	"\x06chosen\x18\f \x01(\bR\x06chosen\x12\x16\n" +
-	"\x06origin\x18\x14 \x01(\x04R\x06origin\"y\n" +
+	"\x06origin\x18\x14 \x01(\x04R\x06origin\x12\x18\n" +
+	"\aorphans\x18\x15 \x01(\bR\aorphans\x12%\n" +
+	"\x0erecovery_stamp\x18\x16 \x01(\x04R\rrecoveryStamp\"y\n" +
 	"\n" +
 	"MetaOrigin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
@@ -3664,7 +3768,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_meta_proto_goTypes = []any{
 	(MetaRetire_Step)(0),             // 0: warren.v1.MetaRetire.Step
 	(*MetaLeasesRequest)(nil),        // 1: warren.v1.MetaLeasesRequest
@@ -3700,21 +3804,23 @@ var file_meta_proto_goTypes = []any{
 	(*MetaReplicas)(nil),             // 31: warren.v1.MetaReplicas
 	(*MetaSetTarget)(nil),            // 32: warren.v1.MetaSetTarget
 	(*MetaSetReplicas)(nil),          // 33: warren.v1.MetaSetReplicas
-	(*MetaRenew)(nil),                // 34: warren.v1.MetaRenew
-	(*MetaStand)(nil),                // 35: warren.v1.MetaStand
-	(*MetaUser)(nil),                 // 36: warren.v1.MetaUser
-	(*MetaPermission)(nil),           // 37: warren.v1.MetaPermission
-	(*MetaTopicPermission)(nil),      // 38: warren.v1.MetaTopicPermission
-	(*MetaUserLimits)(nil),           // 39: warren.v1.MetaUserLimits
-	(*MetaGroup)(nil),                // 40: warren.v1.MetaGroup
-	(*MetaOrigin)(nil),               // 41: warren.v1.MetaOrigin
-	(*MetaSnapshot)(nil),             // 42: warren.v1.MetaSnapshot
-	(*MetaLedger)(nil),               // 43: warren.v1.MetaLedger
-	nil,                              // 44: warren.v1.MetaLeasesResponse.GrantedNanosEntry
-	nil,                              // 45: warren.v1.MetaUserLimits.LimitsEntry
+	(*MetaSetOrphans)(nil),           // 34: warren.v1.MetaSetOrphans
+	(*MetaRenew)(nil),                // 35: warren.v1.MetaRenew
+	(*MetaStand)(nil),                // 36: warren.v1.MetaStand
+	(*MetaUser)(nil),                 // 37: warren.v1.MetaUser
+	(*MetaPermission)(nil),           // 38: warren.v1.MetaPermission
+	(*MetaTopicPermission)(nil),      // 39: warren.v1.MetaTopicPermission
+	(*MetaUserLimits)(nil),           // 40: warren.v1.MetaUserLimits
+	(*MetaGroup)(nil),                // 41: warren.v1.MetaGroup
+	(*MetaOrigin)(nil),               // 42: warren.v1.MetaOrigin
+	(*MetaSnapshot)(nil),             // 43: warren.v1.MetaSnapshot
+	(*MetaLedger)(nil),               // 44: warren.v1.MetaLedger
+	nil,                              // 45: warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	nil,                              // 46: warren.v1.MetaStand.EpochsEntry
+	nil,                              // 47: warren.v1.MetaUserLimits.LimitsEntry
 }
 var file_meta_proto_depIdxs = []int32{
-	44, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	45, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
 	5,  // 1: warren.v1.MetaStatusResponse.attempt:type_name -> warren.v1.MetaAttempt
 	5,  // 2: warren.v1.MetaPromiseRequest.attempt:type_name -> warren.v1.MetaAttempt
 	27, // 3: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
@@ -3726,59 +3832,61 @@ var file_meta_proto_depIdxs = []int32{
 	30, // 9: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
 	32, // 10: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
 	33, // 11: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
-	36, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
-	37, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
-	37, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
-	38, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	38, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	39, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
+	37, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
+	38, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
+	38, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
+	39, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	39, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	40, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
 	26, // 18: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
 	25, // 19: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
 	29, // 20: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
-	34, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
-	35, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
+	35, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
+	36, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
 	28, // 23: warren.v1.MetaCommand.retire:type_name -> warren.v1.MetaRetire
 	21, // 24: warren.v1.MetaCommand.pair_progress:type_name -> warren.v1.MetaPairProgress
 	22, // 25: warren.v1.MetaCommand.mirror:type_name -> warren.v1.MetaMirror
-	20, // 26: warren.v1.MetaMirror.access:type_name -> warren.v1.MetaCommand
-	36, // 27: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
-	37, // 28: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
-	27, // 29: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
-	25, // 30: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
-	25, // 31: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
-	0,  // 32: warren.v1.MetaRetire.step:type_name -> warren.v1.MetaRetire.Step
-	25, // 33: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
-	31, // 34: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
-	45, // 35: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
-	36, // 36: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
-	37, // 37: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
-	27, // 38: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
-	40, // 39: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
-	41, // 40: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
-	38, // 41: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
-	39, // 42: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
-	5,  // 43: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
-	3,  // 44: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
-	6,  // 45: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
-	8,  // 46: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
-	10, // 47: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
-	12, // 48: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
-	14, // 49: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
-	16, // 50: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
-	1,  // 51: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
-	4,  // 52: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
-	7,  // 53: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
-	9,  // 54: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
-	11, // 55: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
-	13, // 56: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
-	15, // 57: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
-	17, // 58: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
-	2,  // 59: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
-	52, // [52:60] is the sub-list for method output_type
-	44, // [44:52] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	34, // 26: warren.v1.MetaCommand.set_orphans:type_name -> warren.v1.MetaSetOrphans
+	20, // 27: warren.v1.MetaMirror.access:type_name -> warren.v1.MetaCommand
+	37, // 28: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
+	38, // 29: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
+	27, // 30: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
+	25, // 31: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
+	25, // 32: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
+	0,  // 33: warren.v1.MetaRetire.step:type_name -> warren.v1.MetaRetire.Step
+	25, // 34: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
+	31, // 35: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
+	46, // 36: warren.v1.MetaStand.epochs:type_name -> warren.v1.MetaStand.EpochsEntry
+	47, // 37: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
+	37, // 38: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
+	38, // 39: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
+	27, // 40: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
+	41, // 41: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
+	42, // 42: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
+	39, // 43: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
+	40, // 44: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
+	5,  // 45: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
+	3,  // 46: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
+	6,  // 47: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
+	8,  // 48: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
+	10, // 49: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
+	12, // 50: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
+	14, // 51: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
+	16, // 52: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
+	1,  // 53: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
+	4,  // 54: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
+	7,  // 55: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
+	9,  // 56: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
+	11, // 57: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
+	13, // 58: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
+	15, // 59: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
+	17, // 60: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
+	2,  // 61: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
+	54, // [54:62] is the sub-list for method output_type
+	46, // [46:54] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -3815,6 +3923,7 @@ func file_meta_proto_init() {
 		(*MetaCommand_SetPair)(nil),
 		(*MetaCommand_PairProgress)(nil),
 		(*MetaCommand_Mirror)(nil),
+		(*MetaCommand_SetOrphans)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3822,7 +3931,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

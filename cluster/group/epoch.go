@@ -25,10 +25,22 @@ type RecoveryEpoch struct {
 	Number uint64
 	Heir   string // ServerID of the recovery source
 	Empty  bool   // whether the recovery source starts empty because no data survived
+	// Stamp is higher for a later recovery, or 0 if unknown. Number is too small to skip to the clock, so it repeats if the meta group goes
+	// back in time while a replica from the abandoned history is down.
+	Stamp uint64
 }
 
-// keyEpoch is the stable store key for a replica's recovery epoch.
-var keyEpoch = []byte("Life")
+// supersedes reports whether the replica on the given server, which has entered an epoch with this number and stamp, is stale. The number
+// alone decides for the recovery source, because it was chosen above the source's own.
+func (e RecoveryEpoch) supersedes(server string, number, stamp uint64) bool {
+	return number < e.Number || (stamp < e.Stamp && server != e.Heir)
+}
+
+// The stable store keys for a replica's recovery epoch.
+var (
+	keyEpoch      = []byte("Life")
+	keyEpochStamp = []byte("RecoveryStamp")
+)
 
 var (
 	errStaleEpoch    = errors.New("replica is stale: it belongs to an earlier recovery epoch of its queue group")
@@ -40,10 +52,24 @@ var (
 func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch RecoveryEpoch, yes bool, err error) {
 	epoch = h.cfg.Life(id)
 	number, err := storedNumber(stable, keyEpoch)
-	if number > epoch.Number { // the replica is ahead of this node's copy of the meta group, so trust the replica's epoch
-		return RecoveryEpoch{Number: number}, false, err
+	stamp, errStamp := storedNumber(stable, keyEpochStamp)
+	if err = errors.Join(err, errStamp); epoch.supersedes(h.cfg.Self, number, stamp) {
+		return epoch, true, err
 	}
-	return epoch, number < epoch.Number, err
+	if number > epoch.Number { // the replica is ahead of this node's copy of the meta group, so trust the replica's epoch
+		epoch = RecoveryEpoch{Number: number}
+	}
+	epoch.Stamp = stamp
+	return epoch, false, err
+}
+
+// StoredEpoch returns the number of the recovery epoch that the local replica has entered last.
+func (h *Host) StoredEpoch(id uint64) (uint64, error) {
+	stable, err := h.cfg.Stable(id)
+	if err != nil {
+		return 0, err
+	}
+	return storedNumber(stable, keyEpoch)
 }
 
 // admit checks whether a replica may be opened in the current recovery epoch. It refuses a replica with data from an earlier epoch, except
@@ -72,10 +98,16 @@ func (h *Host) admit(id uint64, stable raft.StableStore) (epoch RecoveryEpoch, b
 
 // enterEpoch records a replica's recovery epoch. The replica then stops voting for candidates from earlier epochs.
 func (h *Host) enterEpoch(stable raft.StableStore, epoch RecoveryEpoch) error {
-	if err := stable.SetUint64(keyTerm, peer.FirstTerm(epoch.Number)); err != nil {
+	number, err := storedNumber(stable, keyEpoch)
+	if err == nil && number != epoch.Number { // within one number, the term must not go back
+		if err = stable.SetUint64(keyTerm, peer.FirstTerm(epoch.Number)); err == nil {
+			err = stable.SetUint64(keyEpoch, epoch.Number)
+		}
+	}
+	if err != nil || epoch.Stamp == 0 {
 		return err
 	}
-	return stable.SetUint64(keyEpoch, epoch.Number)
+	return stable.SetUint64(keyEpochStamp, epoch.Stamp)
 }
 
 // beginEpoch starts a recovery epoch from this replica's data. It is safe to repeat after a crash.
@@ -178,4 +210,6 @@ func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableS
 }
 
 // Lives reports whether this replica belongs to the group's latest known recovery epoch.
-func (g *Group) Lives() bool { return g.epoch >= g.host.cfg.Life(g.id).Number }
+func (g *Group) Lives() bool {
+	return !g.host.cfg.Life(g.id).supersedes(g.host.cfg.Self, g.epoch, g.epochStamp)
+}

@@ -91,6 +91,48 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 	}
 }
 
+// The meta group has lost a forced recovery, and orders another one while the first source is down. That source returns with an epoch
+// number that is as high as the new one, or higher, and with itself as the only voter.
+func TestARecoveryEpochOfAnAbandonedHistoryIsStale(t *testing.T) {
+	for _, abandoned := range []uint64{1, 2} {
+		bubble(t, func(t *testing.T) {
+			w := newWorld(t)
+			ps, l := w.startWithQueue()
+			mustPropose(t, l, numbered(1))
+			awaitEqual(t, ps)
+			for _, p := range ps {
+				p.kill()
+			}
+			recoverFrom := func(id string, epoch RecoveryEpoch) *process {
+				p := w.start(id, three...)
+				epoch.Heir = id
+				w.live(epoch, p)
+				must(t, p.host.Ensure(theGroup, three))
+				awaitLeading(t, []*process{p})
+				p.group = p.reopened()
+				return p
+			}
+			recoverFrom(ps[0].id, RecoveryEpoch{Number: abandoned, Stamp: 100}).kill()
+			current := RecoveryEpoch{Number: 1, Heir: ps[1].id, Stamp: 200}
+			source := recoverFrom(ps[1].id, current)
+			mustPropose(t, source, numbered(2))
+
+			back := w.start(ps[0].id, three...)
+			w.live(current, back)
+			if back.group.Lives() {
+				t.Fatalf("the replica of the abandoned epoch %d counts as current", abandoned)
+			}
+			must(t, back.host.Ensure(theGroup, three))
+			ps = []*process{source, back}
+			reconcile(t, ps, source.id, back.id)
+			awaitEqual(t, ps)
+			if got := bodies(t, back); !slices.Equal(got, []uint64{1, 2}) {
+				t.Errorf("after the abandoned epoch %d, the messages are %v", abandoned, got)
+			}
+		})
+	}
+}
+
 // A forced recovery starts while a corrupt replica is waiting for a leader. The corrupt replica is discarded, unless it is the recovery
 // source.
 func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {

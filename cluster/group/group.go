@@ -39,6 +39,7 @@ type Group struct {
 	id               uint64
 	host             *Host
 	epoch            uint64 // see RecoveryEpoch
+	epochStamp       uint64
 	raft             *raft.Raft
 	fsm              *fsm
 	growth           *growth

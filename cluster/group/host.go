@@ -468,7 +468,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{
-		id: id, host: h, epoch: epoch.Number, entries: entries, stable: stable, transport: adaptTransport(h.cfg.Transport(id)),
+		id: id, host: h, epoch: epoch.Number, epochStamp: epoch.Stamp, entries: entries, stable: stable, transport: adaptTransport(h.cfg.Transport(id)),
 		logger:           h.logger.With("group", id),
 		changes:          make(chan bool, 16),
 		proposals:        make(chan *proposal, maxProposals),

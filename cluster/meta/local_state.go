@@ -155,6 +155,11 @@ type GroupInfo struct {
 	Life  uint64
 	Heir  string
 	Empty bool
+	// RecoveryStamp is higher for a later recovery, even if the meta group has gone back in time and Life repeats. It is 0 below level 7.
+	RecoveryStamp uint64
+
+	// Orphans means that the group may have messages in orphaned queues, which the definitions do not show. Its leader reports that.
+	Orphans bool
 }
 
 // Hosts reports whether the node is a current or target replica.
@@ -164,11 +169,12 @@ func (g GroupInfo) Hosts(id string) bool {
 
 func groupToProto(g GroupInfo) *pb.MetaGroup {
 	return &pb.MetaGroup{Id: g.ID, Initial: g.Initial, Replicas: g.Replicas, Target: g.Target, Preferred: g.Preferred,
-		Size: uint32(g.Size), Term: g.Term, Index: g.Index, Life: g.Life, Heir: g.Heir, Empty: g.Empty, Chosen: g.Chosen, Origin: g.Origin}
+		Size: uint32(g.Size), Term: g.Term, Index: g.Index, Life: g.Life, Heir: g.Heir, Empty: g.Empty, Chosen: g.Chosen, Origin: g.Origin,
+		RecoveryStamp: g.RecoveryStamp, Orphans: g.Orphans}
 }
 
 func groupFromProto(p *pb.MetaGroup) GroupInfo {
 	return GroupInfo{ID: p.GetId(), Initial: p.GetInitial(), Replicas: p.GetReplicas(), Target: p.GetTarget(), Preferred: p.GetPreferred(),
 		Size: int(p.GetSize()), Term: p.GetTerm(), Index: p.GetIndex(), Life: p.GetLife(), Heir: p.GetHeir(), Empty: p.GetEmpty(), Chosen: p.GetChosen(),
-		Origin: p.GetOrigin()}
+		Origin: p.GetOrigin(), RecoveryStamp: p.GetRecoveryStamp(), Orphans: p.GetOrphans()}
 }

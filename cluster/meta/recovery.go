@@ -234,6 +234,9 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 		g.Preferred, g.Chosen = c.GetHeir(), false
 	}
 	g.Life, g.Heir, g.Empty = c.GetLife(), c.GetHeir(), c.GetEmpty()
+	if s.level >= level.Seventh {
+		g.RecoveryStamp = max(g.RecoveryStamp, s.topology.SettingsRevision()) // skips to the clock
+	}
 	g.Initial, g.Replicas = nil, []string{c.GetHeir()}
 	g.Term, g.Index = peer.FirstTerm(g.Life), 0 // makes replica reports from leaders of earlier recovery epochs count as stale
 	s.groups[g.ID] = g
@@ -412,8 +415,17 @@ func lastToKeep(st Stores) (uint64, error) {
 
 // standAlone records the forced recovery in the log.
 func (t *leaderState) standAlone(ctx context.Context) error {
-	out := t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Stand{
-		Stand: &pb.MetaStand{ClusterId: t.bootstrap.clusterID(), Server: t.cfg.Self.ID}}})
+	c := &pb.MetaStand{ClusterId: t.bootstrap.clusterID(), Server: t.cfg.Self.ID, Epochs: make(map[uint64]uint64)}
+	if t.cfg.StoredEpoch != nil && t.local.Level() >= level.Seventh { // a meta group that has gone back in time may lack a replica's epoch
+		for _, g := range t.local.Groups() {
+			epoch, err := t.cfg.StoredEpoch(g.ID)
+			if err != nil {
+				return fmt.Errorf("read the recovery epoch of queue group %d: %w", g.ID, err)
+			}
+			c.Epochs[g.ID] = epoch
+		}
+	}
+	out := t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Stand{Stand: c}})
 	if out.err != nil {
 		return fmt.Errorf("force recovery as a single-node cluster: %w", out.err)
 	}
@@ -439,7 +451,8 @@ func (s *state) standAlone(c *pb.MetaStand) (r topology.Result, err error) {
 		}
 	}
 	for _, g := range s.sortedGroups() {
-		err := s.forceRecovery(&pb.MetaRenew{Group: g.ID, Life: g.Life + 1, Heir: c.GetServer(), Empty: !g.Hosts(c.GetServer())})
+		epoch := max(g.Life, c.GetEpochs()[g.ID]) + 1
+		err := s.forceRecovery(&pb.MetaRenew{Group: g.ID, Life: epoch, Heir: c.GetServer(), Empty: !g.Hosts(c.GetServer())})
 		if err != nil {
 			return r, err
 		}

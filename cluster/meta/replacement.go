@@ -80,7 +80,7 @@ func (t *leaderState) dependents(ctx context.Context, v view, id string) (ids []
 }
 
 // stores reports whether a group can have messages.
-func (v *view) stores(g GroupInfo) bool { return v.queues[g.ID] > 0 || v.retained == g.ID }
+func (v *view) stores(g GroupInfo) bool { return v.queues[g.ID] > 0 || v.retained == g.ID || g.Orphans }
 
 // replacing reports whether any node is registered with several ServerIDs.
 func (v *view) replacing() bool {

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 
@@ -66,6 +68,24 @@ func (s *state) restoreGroup(c *pb.MetaSetReplicas) {
 	s.lastGroup = max(s.lastGroup, c.GetGroup())
 	s.groups[c.GetGroup()] = GroupInfo{
 		ID: c.GetGroup(), Replicas: replicas, Target: replicas, Preferred: replicas[0], Size: min(len(replicas), MaxReplicas),
-		Life: peer.RecoveryEpochOf(c.GetTerm()),
+		Life: peer.RecoveryEpochOf(c.GetTerm()), Orphans: true, // until its leader has looked
 	}
+}
+
+// SetOrphans records whether a group has orphaned queues with messages, so that the cluster waits for the data directories that they need.
+func (ga *groupAdmin) SetOrphans(ctx context.Context, group uint64, present bool) error {
+	if err := level.Require("a report of orphaned queues", level.Seventh, ga.local.Level()); err != nil {
+		return err
+	}
+	return ga.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetOrphans{SetOrphans: &pb.MetaSetOrphans{Group: group, Present: present}}})
+}
+
+func (s *state) setOrphans(c *pb.MetaSetOrphans) error {
+	g, known := s.groups[c.GetGroup()]
+	if !known {
+		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
+	}
+	g.Orphans = c.GetPresent() && s.level >= level.Seventh
+	s.groups[g.ID] = g
+	return nil
 }

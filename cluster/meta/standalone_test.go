@@ -76,3 +76,20 @@ func TestNewNodesWaitForAPendingForcedRecovery(t *testing.T) {
 		}
 	})
 }
+
+// The meta group has gone back to a time before three forced recoveries.
+func TestStandaloneRecoveryExceedsTheEpochsOfTheLocalReplicas(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		a := c.addAll(func(cfg *Config) {
+			cfg.Expect, cfg.StoredEpoch = 1, func(uint64) (uint64, error) { return 3, nil }
+		}, "a")[0]
+		c.awaitReady(10 * time.Second)
+		m := a.running()
+		eventually(t, time.Minute, "there are groups", func() bool { return len(m.Groups()) > 0 })
+		must(t, m.bootstrapper.bootstrap.beginStandalone(newClusterID()))
+		eventually(t, time.Minute, "the recovery is complete", func() bool { return !m.bootstrapper.bootstrap.standalonePending() })
+		if g := m.Groups()[0]; g.Life != 4 || g.RecoveryStamp == 0 {
+			t.Errorf("the group is %+v, want recovery epoch 4 with a stamp", g)
+		}
+	})
+}

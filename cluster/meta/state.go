@@ -210,6 +210,9 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 	case *pb.MetaCommand_SetReplicas:
 		eff.groups = true
 		return topology.Result{}, s.setReplicas(body.SetReplicas)
+	case *pb.MetaCommand_SetOrphans:
+		eff.groups = true
+		return topology.Result{}, s.setOrphans(body.SetOrphans)
 	case *pb.MetaCommand_Stand:
 		eff.groups = true
 		return s.standAlone(body.Stand)

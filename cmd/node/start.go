@@ -175,7 +175,10 @@ func (b *builder) startQueues(p *parts) {
 		return nil
 	})
 	groups := cluster.NewGroups(b.cluster.Self.Node, b.cluster.Meta, b.cluster.Host, b.cfg.Logger)
-	groups.Stored = &cluster.StoredGroups{IDs: b.log.Groups, Level: b.cluster.Meta.Level, Reverts: b.cluster.Reverts}
+	groups.Stored = &cluster.StoredGroups{
+		IDs: b.log.Groups, Level: b.cluster.Meta.Level, Reverts: b.cluster.Reverts,
+		HasOrphans: b.cluster.Engines.HasOrphans, SetOrphans: b.cluster.Meta.SetOrphans,
+	}
 	p.start("groups", groups.Run)
 }
 

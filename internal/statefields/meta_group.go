@@ -9,7 +9,7 @@ var metaGroup = declarations{
 		local("known unsupported"),
 	},
 	"meta.Node":      {stored("ID Name Zone PeerAddr AMQPAddr Version Epoch Joined Since Ended Drained Level Retiring DeleteNonDurable")},
-	"meta.GroupInfo": {stored("ID Origin Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty")},
+	"meta.GroupInfo": {stored("ID Origin Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty RecoveryStamp Orphans")},
 	"meta.session":   {stored("epoch floor done lastMQTT")},
 	"pair.State": {stored(`Version ID Role Generation Odd Peer URLs Shift UsedIDs LocalUsers MaxLag MaxLagSuspended Closed Frozen ClosedAt
 		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Former Progress`)},

@@ -148,3 +148,51 @@ func TestAnOnlyReplicaWhoseMoveWasLostIsTheRecoverySource(t *testing.T) {
 		}
 	})
 }
+
+// A group has one replica and no queue but an orphan. Its node starts on an empty disk, and then gets its own disk back.
+func TestAnOrphanWaitsForADiskThatWasNotMounted(t *testing.T) {
+	single := wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)}
+	for name, knownGroup := range map[string]bool{"in a known group": true, "in a lost group": false} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				m, holder := c.Machines[0], c.Machines[2]
+				p := c.Publisher("p", holder)
+				if knownGroup {
+					p.fillQueue("earlier", single, "0")
+					p.Must(&wire.QueueDelete{Queue: "earlier"})
+					time.Sleep(10 * time.Second)
+				}
+				copies := c.copyAllDisks()
+				p.fillQueue("payroll", single, "1", "2", "3")
+				p.Abort()
+				c.revertMeta(t, copies)
+				time.Sleep(30 * time.Second)
+				restart := func(change func()) (report string) {
+					holder.Stop()
+					change()
+					holder.Start()
+					awaitReadiness(t, holder)
+					time.Sleep(time.Minute)
+					return m.request(http.MethodGet, "/api/warren/stuck", "").Body.String()
+				}
+				own := holder.disk
+				if report := restart(holder.Wipe); !strings.Contains(report, "data_directory_missing") {
+					t.Fatalf("the cluster does not wait for the directory: %s", report)
+				}
+				report := restart(func() { holder.disk = own })
+				id := regexp.MustCompile(`recover_orphaned_queue (\d+) NAME --vhost '/'`).FindStringSubmatch(report)
+				if id == nil {
+					t.Fatalf("doctor does not report the orphan: %s", report)
+				}
+				mustCall(t, m, http.MethodPost, "/api/warren/orphans/%2F/found", fmt.Sprintf(`{"id":%q}`, id[1]), http.StatusNoContent, nil)
+				p = c.Publisher("p again", m)
+				p.expectStored(m, "found", "1 2 3")
+				p.Must(&wire.QueueDelete{Queue: "found"})
+				time.Sleep(10 * time.Second)
+				if report := restart(holder.Wipe); strings.Contains(report, "data_directory_missing") {
+					t.Errorf("the cluster waits for a directory without messages: %s", report)
+				}
+			})
+		})
+	}
+}

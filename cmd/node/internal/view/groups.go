@@ -26,7 +26,7 @@ func (v *View) Replicas(id uint64) []string {
 // RecoveryEpoch describes the latest forced recovery of a group.
 func (v *View) RecoveryEpoch(id uint64) group.RecoveryEpoch {
 	g, _ := v.c.Meta.Group(id)
-	return group.RecoveryEpoch{Number: g.Life, Heir: g.Heir, Empty: g.Empty}
+	return group.RecoveryEpoch{Number: g.Life, Heir: g.Heir, Empty: g.Empty, Stamp: g.RecoveryStamp}
 }
 
 // CanRebuild reports whether a group's other replicas are healthy enough to rebuild the local replica.
