@@ -68,6 +68,11 @@ var revertBugs = []knownBug{
 	{"a restored replica acknowledges entries that it does not store", "revert-all", `the replicas of group \d+ differ`, []patch{
 		{"cluster/peer/divergence.go", "if r == nil || t.divergence.verified.Load() == request.Term {", "if true {"},
 	}},
+	{"a restore empties the queues that had moved", "revert-all", `lost: revert1-\S+ .* from revert1-q\d+-moving`, []patch{
+		{"cluster/relocation_repair.go", "if !m.proves {", "if true {"},
+		{"cluster/peer/first_election.go", "if r == nil || t.first.joined.Load() {", "if true {"},
+		{"cluster/peer/first_election.go", "if t.abstains() {", "if false {"},
+	}},
 }
 
 func TestRevertCampaignsCatchKnownBugs(t *testing.T) {
