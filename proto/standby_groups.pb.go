@@ -357,6 +357,7 @@ type StandbyReply struct {
 	TieredBytes    uint64        `protobuf:"varint,22,opt,name=tiered_bytes,json=tieredBytes,proto3" json:"tiered_bytes,omitempty"` // part of stored_bytes, or of the selected messages
 	OffloadedBytes uint64        `protobuf:"varint,23,opt,name=offloaded_bytes,json=offloadedBytes,proto3" json:"offloaded_bytes,omitempty"`
 	SharedBytes    uint64        `protobuf:"varint,24,opt,name=shared_bytes,json=sharedBytes,proto3" json:"shared_bytes,omitempty"`
+	History        []byte        `protobuf:"bytes,25,opt,name=history,proto3" json:"history,omitempty"` // queue.FreezeState.History
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -559,6 +560,13 @@ func (x *StandbyReply) GetSharedBytes() uint64 {
 	return 0
 }
 
+func (x *StandbyReply) GetHistory() []byte {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
 type StandbyResults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*StandbyResult       `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -721,7 +729,7 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x12\x1f\n" +
 	"\vdead_letter\x18\x04 \x01(\x04R\n" +
 	"deadLetter\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\fR\x04rest\"\x8e\x06\n" +
+	"\x04rest\x18\x05 \x01(\fR\x04rest\"\xa8\x06\n" +
 	"\fStandbyReply\x12\x12\n" +
 	"\x04more\x18\x01 \x01(\bR\x04more\x128\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\x12\x18\n" +
@@ -751,7 +759,8 @@ const file_standby_groups_proto_rawDesc = "" +
 	"lostQueues\x12!\n" +
 	"\ftiered_bytes\x18\x16 \x01(\x04R\vtieredBytes\x12'\n" +
 	"\x0foffloaded_bytes\x18\x17 \x01(\x04R\x0eoffloadedBytes\x12!\n" +
-	"\fshared_bytes\x18\x18 \x01(\x04R\vsharedBytes\"D\n" +
+	"\fshared_bytes\x18\x18 \x01(\x04R\vsharedBytes\x12\x18\n" +
+	"\ahistory\x18\x19 \x01(\fR\ahistory\"D\n" +
 	"\x0eStandbyResults\x122\n" +
 	"\aresults\x18\x01 \x03(\v2\x18.warren.v1.StandbyResultR\aresults\"\xba\x01\n" +
 	"\rStandbyResult\x12\x16\n" +

@@ -97,6 +97,8 @@ const (
 	tagMarkLost = 83
 	tagRelocate = 84
 
+	tagMirroringHistory = 89
+
 	tagMirrorClaims = 90
 
 	commandBytes = 1 + 8 // minimum encoded size
@@ -184,7 +186,7 @@ func appendCommand(dst []byte, c Command) []byte {
 	case Freeze:
 		return c.append(dst)
 	case Mirroring:
-		return appendTag(dst, tagMirroring, ID(c.Epoch))
+		return c.append(dst)
 	case Relocate:
 		return c.append(dst)
 	case MarkLost:
@@ -365,6 +367,8 @@ func (r *reader) command() (Command, error) {
 		c = Freeze{Epoch: uint64(q), Frozen: r.Bool(), ForcedEpoch: r.Uint64(), CopyEpoch: r.Uint64()}
 	case tagMirroring:
 		c = Mirroring{Epoch: uint64(q)}
+	case tagMirroringHistory:
+		c = r.mirroringHistory(uint64(q))
 	case tagRelocate:
 		c = r.relocate(q)
 	case tagMarkLost:

@@ -38,6 +38,9 @@ func TestSnapshotCarriesEveryField(t *testing.T) {
 		build(g)
 		check(g.state)
 	}
+	g.do(Freeze{Epoch: 3, Frozen: true})
+	g.do(Mirroring{Epoch: 3, History: "h"})
+	check(g.state)
 	w.RequireCoverage()
 }
 

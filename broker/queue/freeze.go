@@ -25,11 +25,18 @@ type FreezeState struct {
 	Epoch   uint64
 	Frozen  bool
 	Damaged bool // the group has lost messages while frozen, through corruption or a forced recovery; a thaw clears it
+	// History is the latest Mirroring.History that was not empty. A thaw or a new copy clears it.
+	History string
 }
 
 // Mirroring, as the first command of an entry, lets the other commands of that entry change a frozen group. Unless the group is frozen in
 // the given epoch, every command of the entry returns Stale and has no effect.
-type Mirroring struct{ Epoch uint64 }
+type Mirroring struct {
+	Epoch uint64
+	// History, from level 7, identifies the primary's history that the entry's data comes from. The group only stores it, so that it cannot
+	// go back in time without that data.
+	History string
+}
 
 func (Freeze) command()    {}
 func (Mirroring) command() {}
@@ -38,7 +45,12 @@ func (Mirroring) command() {}
 func (Freeze) Level() uint64 { return level.Fifth }
 
 // Level returns the lowest level that supports the command.
-func (Mirroring) Level() uint64 { return level.Fifth }
+func (c Mirroring) Level() uint64 {
+	if c.History != "" {
+		return level.Seventh
+	}
+	return level.Fifth
+}
 
 // FreezeState reports whether the group is frozen.
 func (s *State) FreezeState() FreezeState { return s.freeze }
@@ -46,6 +58,21 @@ func (s *State) FreezeState() FreezeState { return s.freeze }
 func (c Freeze) append(dst []byte) []byte {
 	dst = varint.AppendBool(appendTag(dst, tagFreeze, ID(c.Epoch)), c.Frozen)
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, c.ForcedEpoch), c.CopyEpoch)
+}
+
+func (c Mirroring) append(dst []byte) []byte {
+	if c.History == "" {
+		return appendTag(dst, tagMirroring, ID(c.Epoch))
+	}
+	return varint.AppendString(appendTag(dst, tagMirroringHistory, ID(c.Epoch)), c.History)
+}
+
+func (r *reader) mirroringHistory(epoch uint64) Mirroring {
+	c := Mirroring{Epoch: epoch, History: string(r.Bytes())}
+	if c.History == "" {
+		r.Fail()
+	}
+	return c
 }
 
 func (s *State) applyFreeze(c Freeze) Result {
@@ -58,6 +85,8 @@ func (s *State) applyFreeze(c Freeze) Result {
 	s.freeze = FreezeState{Epoch: c.Epoch, Frozen: c.Frozen, Damaged: before.Damaged && c.Frozen && !newCopy}
 	if newCopy {
 		s.clearPromoted()
+	} else if c.Frozen {
+		s.freeze.History = before.History
 	}
 	// A group that was not frozen holds no copies, although its queues can have the IDs of the old primary's. A later copy replaces the
 	// queues that a missed promotion concerned.
@@ -85,6 +114,9 @@ func (s *State) beginMirroring(commands []Command) (mirrored, current bool) {
 		return mirrored, false
 	}
 	s.clearPromoted()
+	if c.History != "" {
+		s.level, s.freeze.History = max(s.level, c.Level()), c.History
+	}
 	return true, true
 }
 
@@ -114,16 +146,23 @@ func (s *State) applyFrozen(m moment, c Command) Result {
 
 // hasFreeze is set in a snapshot's level if the group has applied a Freeze. The encoding is:
 //
-//	epoch uv, frozen u8, damaged u8, promoted positions (see appendPromoted)
+//	epoch uv, frozen u8, damaged u8, [from level 7: length of the history uv, history], promoted positions (see appendPromoted)
 const hasFreeze = 1 << 34
 
 func (s *State) appendFreeze(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.freeze.Epoch)
-	return s.appendPromoted(varint.AppendBool(varint.AppendBool(dst, s.freeze.Frozen), s.freeze.Damaged))
+	dst = varint.AppendBool(varint.AppendBool(dst, s.freeze.Frozen), s.freeze.Damaged)
+	if s.level >= level.Seventh {
+		dst = varint.AppendString(dst, s.freeze.History)
+	}
+	return s.appendPromoted(dst)
 }
 
 func (s *State) restoreFreeze(r *reader) {
 	s.freeze = FreezeState{Epoch: r.Uvarint(), Frozen: r.Bool(), Damaged: r.Bool()}
+	if s.level >= level.Seventh {
+		s.freeze.History = string(r.Bytes())
+	}
 	if s.freeze.Epoch == 0 || (s.freeze.Damaged && !s.freeze.Frozen) {
 		r.Fail()
 	}

@@ -249,3 +249,17 @@ func TestUnguardedCommandsNeverChangeAFrozenGroupsMessages(t *testing.T) {
 		checkLedgers(rt, restored(rt, state))
 	})
 }
+
+func TestAGroupKeepsThePrimarysHistoryAsLongAsItsCopy(t *testing.T) {
+	for _, end := range []Freeze{{Epoch: 3}, {Epoch: 3, Frozen: true, CopyEpoch: 3}} {
+		f := newFreezer(t, 1)
+		f.do(Freeze{Epoch: 1, Frozen: true})
+		f.do(Mirroring{Epoch: 1, History: "copied"})
+		f.do(Mirroring{Epoch: 1})
+		f.do(Freeze{Epoch: 2, Frozen: true})
+		f.do(Mirroring{Epoch: 1, History: "stale"})
+		f.want(FreezeState{Epoch: 2, Frozen: true, History: "copied"}, 1)
+		f.do(end)
+		f.want(FreezeState{Epoch: 3, Frozen: end.Frozen}, 1)
+	}
+}

@@ -187,6 +187,8 @@ const (
 type MirrorBuilder struct {
 	// Readdress, if set, returns a message's extensions with the queue IDs of the copy's cluster. It must not modify its argument.
 	Readdress func(Extensions) Extensions
+	// History becomes Mirroring.History.
+	History string
 
 	commands  []Command
 	stepBytes int
@@ -285,7 +287,7 @@ func (b *MirrorBuilder) Seal(epoch uint64) []byte {
 	if b.messages.Len() > 0 {
 		messages = b.messages.SealCarried()
 	}
-	batch := EncodeMixed(messages, slices.Insert(b.commands, 0, Command(Mirroring{Epoch: epoch}))...)
+	batch := EncodeMixed(messages, slices.Insert(b.commands, 0, Command(Mirroring{Epoch: epoch, History: b.History}))...)
 	b.commands, b.stepBytes, b.pieces, b.crowded = nil, 0, nil, false
 	return batch
 }

@@ -20,7 +20,7 @@ var queueGroup = declarations{
 	"queue.Totals":          {derived("Messages Bytes DeadLetters Unfinished Scheduled ScheduledBytes DeduplicationIDs")},
 	"queue.accounting":      {derived("enabled"), local("observer term settings removals")},
 	"queue.presettledRange": {stored("Range term")},
-	"queue.FreezeState":     {stored("Epoch Frozen Damaged")},
+	"queue.FreezeState":     {stored("Epoch Frozen Damaged History")},
 	"queue.losses":          {stored("ranges retainedFrom")},
 	"queue.excess":          {stored("next messages bytes")},
 	"lineage.History":       {stored("terms")},

@@ -163,4 +163,6 @@ type Target struct {
 	Queue queue.ID
 	Group uint64
 	Name  string
+	// History is stored with the piece; see queue.Mirroring.
+	History string
 }

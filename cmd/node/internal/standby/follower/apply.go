@@ -81,7 +81,7 @@ func (c *copier) applyFrame(ctx context.Context, h round.Header, f round.Frame) 
 func (c *copier) writePiece(ctx context.Context, f round.Frame) (err error) {
 	sources := queue.SharedPieceQueues(f.Data)
 	if sources == nil {
-		target, err := c.queues.target(f.Key)
+		target, err := c.queues.target(f.Key, c.history)
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (c *copier) writePiece(ctx context.Context, f round.Frame) (err error) {
 	}
 	targets := make([]round.Target, len(sources))
 	for i, id := range sources {
-		if targets[i], err = c.queues.target(uint64(id)); err != nil {
+		if targets[i], err = c.queues.target(uint64(id), c.history); err != nil {
 			return err
 		}
 	}
@@ -125,6 +125,7 @@ func (c *copier) readEnd(f round.Frame) (complete bool, err error) {
 		// The primary has all of its history. A group that lost all replicas has started empty, and so does not know of its loss.
 		return false, stopError{ownLoss{fmt.Errorf("the standby was recovered by force: %s", end.Error)}}
 	case end.Diverged:
+		c.notePrimaryRevert()
 		return false, stopError{errors.New(end.Error)}
 	case end.Error != "":
 		return false, fmt.Errorf("the primary could not complete a round: %s", end.Error)

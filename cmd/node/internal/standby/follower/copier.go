@@ -8,8 +8,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
@@ -31,7 +31,8 @@ type copier struct {
 	parts       []round.PartCopy
 	writer      round.Writer
 	since       map[uint64]uint64
-	ended       bool // the current response has nothing more to apply
+	history     string // progress.History, as the round's writes store it; empty below level 7
+	ended       bool   // the current response has nothing more to apply
 }
 
 func newCopier(cfg *Config, claimed pair.State, space *spacePlan) *copier {
@@ -61,7 +62,10 @@ func (c *copier) wrote(err error) error {
 // round runs one round, and reports whether it has moved the recovery point.
 func (c *copier) round(ctx context.Context) (complete bool, err error) {
 	asked := c.cfg.Now()
-	if err := c.queues.refresh(ctx); err != nil {
+	if err = c.queues.refresh(ctx); err == nil {
+		err = c.recoverHistory(ctx)
+	}
+	if err != nil {
 		c.fail(ctx, err)
 		c.report(ctx) // this round sends no request that could tell the primary
 		return false, err
@@ -78,6 +82,9 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 	c.queues.received()
 	if err := c.begin(ctx, header); err != nil {
 		return false, err
+	}
+	if c.cfg.Level() >= level.Seventh {
+		c.history = encodeHistory(c.progress.History)
 	}
 	c.cfg.BeginRound(header.Bytes)
 	c.space.observe(header, c.queues.stored)
@@ -175,10 +182,7 @@ func (c *copier) begin(ctx context.Context, h round.Header) error {
 	next := c.progress
 	if err := checkHistory(&next, &h); err != nil {
 		if errors.Is(err, errOtherHistory) {
-			c.cfg.Reverts.Note(revert.Event{
-				Cause: "primary_went_back", What: "the primary's history lacked what this standby has copied, so copying has stopped",
-				Loss: "the primary's messages and definitions after its snapshot; the standby keeps those that it has copied",
-			})
+			c.notePrimaryRevert()
 		}
 		return stopError{err}
 	}

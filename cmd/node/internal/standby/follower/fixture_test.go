@@ -41,7 +41,7 @@ type world struct {
 	deadLettering []queue.ID
 	slowAdditions bool
 	damaged       bool
-	ahead         queue.FreezeState // of the standby's groups, if its epoch is above the pair's
+	ahead         queue.FreezeState // of the standby's groups, unless its epoch is below the pair's
 	stray         bool              // the standby's group 2 also has queue 1
 	reverts       *revert.Record
 	recoveries    uint64 // of the standby's group 1
@@ -192,7 +192,7 @@ func (g groups) Status(_ context.Context, group, _ uint64) (s round.GroupStatus,
 	g.w.set(func() { s.Damaged, s.Bytes, s.LostRetained = g.w.damaged, g.w.standbyBytes, g.w.lostRetained })
 	g.w.set(func() { s.Tiered, s.Offloaded = g.w.tiered.standby, g.w.tiered.offloaded })
 	g.w.set(func() {
-		if g.w.ahead.Epoch > s.Epoch {
+		if g.w.ahead.Epoch >= s.Epoch {
 			s.FreezeState = g.w.ahead
 		}
 		if g.w.stray && group == 2 {

@@ -158,11 +158,13 @@ func TestAStandbyWhoseMetaGroupHasGoneBackCopiesOn(t *testing.T) {
 }
 
 func TestAStandbyThatHasForgottenItsPromotionStops(t *testing.T) {
-	run(t, func(w *world) {
-		w.set(func() { w.ahead = queue.FreezeState{Epoch: 1000} })
-		w.expect(time.Minute, "")
-		w.expectBoth(standby.Stopped, "before a promotion")
-	})
+	for _, epoch := range []uint64{1, 1000} { // the follower claims epoch 1
+		run(t, func(w *world) {
+			w.set(func() { w.ahead = queue.FreezeState{Epoch: epoch} })
+			w.expect(time.Minute, "")
+			w.expectBoth(standby.Stopped, "before a promotion")
+		})
+	}
 }
 
 func TestAStandbyAtALowerLevelWaitsForItsUpgrade(t *testing.T) {

@@ -1,17 +1,21 @@
 package follower
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 var errOtherHistory = errors.New("the primary's history does not contain what this standby has copied, for example because it was " +
@@ -30,14 +34,22 @@ func checkHistory(known *pair.Progress, h *round.Header) error {
 			return fmt.Errorf("queue group %d of the primary was recovered by force, and may have lost messages that the standby has", group)
 		}
 	}
-	switch {
-	case len(known.History) == 0: // the primary was below level 6, or this is the first round
-	case len(h.History) == 0:
-		return errOtherHistory
-	case h.LostRetained != known.LostRetained:
+	for group := range known.History { // empty if the primary was below level 6, or this is the first round
+		if _, exists := h.History[group]; !exists {
+			return errOtherHistory
+		}
+	}
+	if len(known.History) > 0 && h.LostRetained != known.LostRetained {
 		return errors.New("the primary has lost retained MQTT messages through corruption, and the standby may have their last copy")
 	}
 	return nil
+}
+
+func (c *copier) notePrimaryRevert() {
+	c.cfg.Reverts.Note(revert.Event{
+		Cause: "primary_went_back", What: "the primary's history lacked what this standby has copied, so copying has stopped",
+		Loss: "the primary's messages and definitions after its snapshot; the standby keeps those that it has copied",
+	})
 }
 
 // advancesHistory reports whether a round can bring messages or definitions that the stored history does not cover. The meta group of the
@@ -51,7 +63,50 @@ func advancesHistory(known *pair.Progress, h *round.Header, definitions string) 
 	return false
 }
 
-// groupAhead means that a queue group of the standby is in a later epoch than the follower.
+// encodeHistory returns a queue.Mirroring.History. Each group has: ID uv, term uv, time zigzag uv, index uv.
+func encodeHistory(history map[uint64]lineage.Point) string {
+	var encoded []byte
+	for _, group := range slices.Sorted(maps.Keys(history)) {
+		p := history[group]
+		encoded = binary.AppendUvarint(binary.AppendVarint(varint.AppendUvarints(encoded, group, p.Term), p.Began), p.Index)
+	}
+	return string(encoded)
+}
+
+// recoverHistory advances the stored history to the histories that the queue groups have stored with their data. Those are later only if
+// the meta group has gone back in time. The primary could then have gone back to a moment in between, and would still pass checkHistory.
+func (c *copier) recoverHistory(ctx context.Context) error {
+	later := make(map[uint64]lineage.Point)
+	for _, encoded := range c.queues.histories {
+		for r := varint.NewReader([]byte(encoded)); r.Len() > 0; {
+			group, p := r.Uvarint(), lineage.Point{Term: r.Uvarint(), Began: r.Varint(), Index: r.Uvarint()}
+			if r.Failed() {
+				return stopError{ownLoss{errors.New("a queue group of the standby has an invalid record of the primary's history")}}
+			}
+			if known := cmp.Or(later[group], c.progress.History[group]); p.Term > known.Term || (p.Term == known.Term && p.Index > known.Index) {
+				later[group] = p
+			}
+		}
+	}
+	if len(later) == 0 {
+		return nil
+	}
+	next := c.progress
+	next.History = make(map[uint64]lineage.Point)
+	maps.Copy(next.History, c.progress.History)
+	maps.Copy(next.History, later)
+	c.noteOwnRevert()
+	return c.store(ctx, next)
+}
+
+func (c *copier) noteOwnRevert() {
+	c.cfg.Reverts.Note(revert.Event{
+		Cause: "standby_went_back", What: "this standby's meta group was older than one of its queue groups, so all queues are compared again",
+		Loss: "nothing that the primary still has",
+	})
+}
+
+// groupAhead means that a queue group of the standby is in a later epoch than the follower, or has thawed in the same one.
 type groupAhead queue.FreezeState
 
 func (groupAhead) Error() string { return pair.ErrChanged.Error() }
@@ -71,10 +126,7 @@ func (c *copier) overtake(ctx context.Context, group groupAhead) {
 		c.cfg.Logger.Debug("the standby's epoch was not raised", "error", err) // the next follower finds the group again if it must
 		return
 	}
-	c.cfg.Reverts.Note(revert.Event{
-		Cause: "standby_went_back", What: "this standby's meta group was older than one of its queue groups, so all queues are compared again",
-		Loss: "nothing that the primary still has",
-	})
+	c.noteOwnRevert()
 	if c.pair.Epoch = group.Epoch; !group.Frozen {
 		c.fail(ctx, stopError{errors.New("the standby's meta group has gone back to before a promotion, and its queues may have messages of clients")})
 	}

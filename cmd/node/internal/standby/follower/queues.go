@@ -21,6 +21,7 @@ type ownQueues struct {
 	pair pair.State
 
 	stored    storedSize
+	histories []string                    // the queue.FreezeState.History of each group
 	read      map[uint64]uint64           // the index at which each group was last read
 	positions map[queue.ID]queue.Position // by local ID
 	unsent    map[queue.ID]struct{}       // the positions that have changed since the last request
@@ -48,13 +49,13 @@ func (o *ownQueues) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.stored = storedSize{}
+	o.stored, o.histories = storedSize{}, o.histories[:0]
 	for i, status := range statuses {
 		o.stored.add(&status)
 		if status.Damaged {
 			return stopError{ownLoss{fmt.Errorf("queue group %d of the standby has lost messages through corruption or a forced recovery", groups[i])}}
 		}
-		o.read[groups[i]] = status.Index
+		o.read[groups[i]], o.histories = status.Index, append(o.histories, status.History)
 		o.cfg.View(func(t *topology.Topology) { o.note(t, groups[i], status.Positions) })
 	}
 	return nil
@@ -80,7 +81,8 @@ func (o *ownQueues) frozenStatus(ctx context.Context, group uint64) (round.Group
 			status, err = o.cfg.Groups.Status(ctx, group, o.read[group])
 		}
 	}
-	if err == nil && status.Epoch > o.pair.Epoch {
+	// The epoch of a forgotten promotion is usually the one that the next follower claims.
+	if err == nil && (status.Epoch > o.pair.Epoch || (status.Epoch == o.pair.Epoch && !status.Frozen)) {
 		err = groupAhead(status.FreezeState)
 	} else if err == nil && status.Epoch != o.pair.Epoch {
 		err = pair.ErrChanged
@@ -107,10 +109,10 @@ func (o *ownQueues) describe(r *round.Request) {
 func (o *ownQueues) received() { o.base = o.sent }
 
 // target returns the standby's copy of a queue of the primary.
-func (o *ownQueues) target(source uint64) (target round.Target, err error) {
+func (o *ownQueues) target(source uint64, history string) (target round.Target, err error) {
 	o.cfg.View(func(t *topology.Topology) {
 		if q := t.QueueByID(queue.ID(int64(source) + o.pair.Shift)); q != nil && q.Group != 0 && int64(source) > 0 {
-			target = round.Target{Queue: q.ID, Group: q.Group, Name: q.Name}
+			target = round.Target{Queue: q.ID, Group: q.Group, Name: q.Name, History: history}
 		} else {
 			err = fmt.Errorf("%w: the round has data for queue %d, which the definitions lack", round.ErrMalformed, source)
 		}

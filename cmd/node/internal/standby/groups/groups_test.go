@@ -76,7 +76,7 @@ func (f *fake) CheckHeadroom(int64) error {
 }
 
 func (f *fake) Started() round.GroupStatus {
-	return round.GroupStatus{FreezeState: queue.FreezeState{Epoch: 1, Frozen: true, Damaged: true}, Index: 2, Level: 5, Prepared: 3,
+	return round.GroupStatus{FreezeState: queue.FreezeState{Epoch: 1, Frozen: true, Damaged: true, History: "\xff"}, Index: 2, Level: 5, Prepared: 3,
 		Bytes: 4, Tiered: 9, Offloaded: 8, LostQueues: 7, HasRetained: true, LostRetained: 6}
 }
 

@@ -43,7 +43,7 @@ func receive(ctx context.Context, recv func() (*pb.StandbyReply, error), handle 
 func intoStatus(s *round.GroupStatus) func(*pb.StandbyReply) error {
 	return func(r *pb.StandbyReply) error {
 		*s = round.GroupStatus{
-			FreezeState: queue.FreezeState{Epoch: r.Epoch, Frozen: r.Frozen, Damaged: r.Damaged},
+			FreezeState: queue.FreezeState{Epoch: r.Epoch, Frozen: r.Frozen, Damaged: r.Damaged, History: string(r.History)},
 			Index:       r.Index, Level: r.Level, Prepared: int(r.Prepared), Positions: appendPositions(s.Positions, r.Positions),
 			Bytes: r.StoredBytes, LostQueues: int(r.LostQueues), HasRetained: r.HasRetained, LostRetained: r.LostRetained,
 			Tiered: r.TieredBytes, Offloaded: r.OffloadedBytes,

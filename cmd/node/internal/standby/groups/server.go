@@ -131,7 +131,7 @@ func (send sender) status(s round.GroupStatus) error {
 	return send(&pb.StandbyReply{
 		Epoch: s.Epoch, Frozen: s.Frozen, Damaged: s.Damaged, Index: s.Index, Level: s.Level, Prepared: uint64(s.Prepared),
 		StoredBytes: s.Bytes, LostQueues: uint64(s.LostQueues), HasRetained: s.HasRetained, LostRetained: s.LostRetained,
-		TieredBytes: s.Tiered, OffloadedBytes: s.Offloaded,
+		TieredBytes: s.Tiered, OffloadedBytes: s.Offloaded, History: []byte(s.History),
 	})
 }
 

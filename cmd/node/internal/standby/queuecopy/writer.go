@@ -90,6 +90,7 @@ func (w *writer) write(ctx context.Context, to []round.Target, size int, add fun
 	}
 	g := w.group(to[0].Group)
 	g.targets, g.held = append(g.targets, to...), g.held+need
+	g.builder.History = to[0].History
 	if err := add(&g.builder); err != nil {
 		w.err = fmt.Errorf("%w: queue %q: %w", round.ErrMalformed, to[0].Name, err)
 	} else if g.builder.Full() {
