@@ -48,7 +48,7 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 		c.Position = position{}
 	}
 	if c.Position.Protocol != "" && c.Position.Protocol != d.source.protocol {
-		c.Position.Digest = 0
+		c.Position.Digest, c.Position.Properties = 0, 0
 	}
 	// Editing the shovel normally resets its count of remaining messages. Keep the count for a stream with src-delete-after=queue-length.
 	// Forwarded messages stay in a stream, so measuring its length again would count them a second time.

@@ -29,7 +29,7 @@ type subscription struct {
 	isStream bool // the source is certainly a stream; an offset header is no proof, since any publisher can set it
 }
 
-// subscribe opens the source. A non-nil start overrides the configured x-stream-offset.
+// subscribe opens the source. A non-nil start, which may be a probeStart, overrides the configured x-stream-offset.
 type subscribe func(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error)
 
 // cursor wraps a shovel's source and tracks where to resume reading. A stream does not record acknowledgements, so the shovel must keep
@@ -130,27 +130,6 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 	return c.open(ctx, prefetch, noAck)
 }
 
-// probe asks a Warren source for the offset of the first message that is newer than the position. If that offset is below the position,
-// the source has gone back in time. Unlike the digest, this also works with filters, with identical messages, and before the first message.
-func (c *cursor) probe(ctx context.Context) error {
-	at := c.head.position
-	if at.Stream == "" || (at.Seen == 0 && at.Digest == 0) {
-		return nil
-	}
-	newer, err := c.subscribe(ctx, at.afterSeen(c.now()), 1, false)
-	if amqpclient.IsNotAStream(err) {
-		return nil
-	}
-	if err == nil {
-		err = newer.Close(ctx)
-	}
-	if err == nil && newer.origin.Stream == at.Stream && newer.origin.Offset < at.Next {
-		c.wentBack(at.Next)
-		return c.rewind()
-	}
-	return err
-}
-
 func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 	receive := c.Source.Receive
 	if !c.checked {
@@ -168,6 +147,7 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 		if offset, digest, ok := locate(&messages[i]); ok {
 			c.head.position = position{
 				Source: c.head.Source, State: atOffset, Stream: c.origin.Stream, Next: offset + 1, Digest: digest, Protocol: c.protocol, Seen: seen,
+				Properties: propertiesDigest(&messages[i]),
 			}
 		} else if !c.isStream {
 			c.head.position = position{Source: c.head.Source, State: inQueue}
@@ -201,7 +181,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 	case offset > at.Next:
 		c.logger.Warn("shovel continues at a later stream offset than it saved; unless a filter skipped the messages in between, retention has removed them",
 			"saved_offset", at.Next, "offset", offset)
-	case offset != at.Next-1 || digest != at.Digest:
+	case offset != at.Next-1 || digest != at.Digest || (at.Properties != 0 && at.Properties != propertiesDigest(&messages[0])):
 		c.wentBack(at.Next)
 		return nil, c.rewind()
 	case c.isStream: // skip the message that was reread for verification; in an ordinary queue it could be a new, identical message

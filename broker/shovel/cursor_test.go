@@ -20,14 +20,24 @@ type letterStream struct {
 	forward.Source
 	letters string
 	next    int64
+	id      string // the message ID of all messages
 }
 
-func (s *letterStream) Ack([]uint64) error { return nil }
+func (s *letterStream) Ack([]uint64) error          { return nil }
+func (s *letterStream) Close(context.Context) error { return nil }
+
+// startOf returns the x-stream-offset of a subscription.
+func startOf(start any) any {
+	if p, probes := start.(probeStart); probes {
+		return p.start
+	}
+	return start
+}
 
 func (s *letterStream) Receive(ctx context.Context) (messages []forward.Message, err error) {
 	for ; s.next < int64(len(s.letters)) && err == nil; s.next++ {
 		m := forward.Message{Tag: uint64(s.next), Body: []byte{s.letters[s.next]}}
-		m.Properties, err = wire.Properties{Headers: wire.Table{streamOffset: s.next}}.Append(nil)
+		m.Properties, err = wire.Properties{MessageID: s.id, Headers: wire.Table{streamOffset: s.next}}.Append(nil)
 		messages = append(messages, m)
 	}
 	if messages == nil {
@@ -65,21 +75,24 @@ func TestReplacedStreamIsDetectedByCheckingTheLastForwardedMessage(t *testing.T)
 		} {
 			c := newCursor(definitionWith(t, "src-queue", "log"), at, time.Now, slog.New(slog.DiscardHandler), func(int64) {})
 			c.subscribe = func(_ context.Context, start any, _ int, _ bool) (subscription, error) {
-				offset, given := start.(int64)
+				offset, given := startOf(start).(int64)
+				if _, isAge := startOf(start).(string); isAge { // the source's times show nothing
+					offset = int64(len(step.stream))
+				}
 				return subscription{Source: &letterStream{letters: step.stream, next: offset}, isStream: given}, nil
 			}
 			source, err := c.open(t.Context(), 10, false)
-			if err != nil {
-				t.Fatal(err)
+			var messages []forward.Message
+			if err == nil {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+				messages, err = source.Receive(ctx)
+				cancel()
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-			messages, err := source.Receive(ctx)
-			cancel()
 			got := ""
 			for _, m := range messages {
 				got += string(m.Body)
 			}
-			if got != step.want || !errors.Is(err, step.err) || source.Ack(step.acks) != nil {
+			if got != step.want || !errors.Is(err, step.err) || (source != nil && source.Ack(step.acks) != nil) {
 				t.Fatalf("%s: received %q, %v; want %q, %v", step.why, got, err, step.want, step.err)
 			}
 			at = c.safe().position

@@ -38,6 +38,8 @@ type position struct {
 	Next   int64  `json:"next,omitempty"`   // offset of the next message to forward; for state atOffset
 	Stream string `json:"stream,omitempty"` // the stream's identity, if the source reports it
 	Digest uint64 `json:"digest,omitempty"` // digest of the message before Next; 0: unknown
+	// Properties is the propertiesDigest of the same message; 0: unknown.
+	Properties uint64 `json:"properties,omitempty"`
 	// Protocol is the source protocol, on which Digest depends. It is empty if an earlier release has saved the position.
 	Protocol string `json:"protocol,omitempty"`
 	// Seen is a time by which the stream had all messages before Next, in Unix milliseconds of the shovel's cluster time; 0: unknown.
@@ -127,4 +129,19 @@ func locate(m *forward.Message) (offset int64, digest uint64, ok bool) {
 		return 0, 0, false
 	}
 	return offset, uint64(len(content)+1)<<32 | uint64(crc32.ChecksumIEEE(content)), true
+}
+
+// propertiesDigest returns a nonzero digest of the properties that identify an AMQP 0-9-1 message. It leaves out the headers and the other
+// properties, which a source may encode differently after an upgrade. In AMQP 1.0, the digest of locate covers the properties.
+func propertiesDigest(m *forward.Message) uint64 {
+	if m.AMQP10 {
+		return 0
+	}
+	var sum uint32
+	for property, value := range wire.PropertyValues(m.Properties) {
+		if property&(wire.HasMessageID|wire.HasCorrelationID|wire.HasTimestamp) != 0 {
+			sum = crc32.Update(sum, crc32.IEEETable, value)
+		}
+	}
+	return 1<<32 | uint64(sum)
 }

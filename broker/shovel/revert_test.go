@@ -15,17 +15,16 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// revertingSource is a fake stream that keeps its identity when it goes back in time. Like Warren, it reports where a consumer starts.
+// revertingSource is a fake stream that keeps its identity when it goes back in time. Like Warren, it reports where a consumer starts,
+// unless it is silent like RabbitMQ.
 type revertingSource struct {
+	silent   bool
+	id       string // the message ID of all messages
 	letters  string
 	appended []time.Time
 	at       position // the shovel's checkpoint
 	reports  int
 }
-
-type closingStream struct{ *letterStream }
-
-func (closingStream) Close(context.Context) error { return nil }
 
 // write keeps the first messages, and appends others.
 func (s *revertingSource) write(keep int, letters string) {
@@ -34,6 +33,7 @@ func (s *revertingSource) write(keep int, letters string) {
 }
 
 func (s *revertingSource) subscribe(_ context.Context, start any, _ int, _ bool) (subscription, error) {
+	start = startOf(start)
 	offset, isOffset := start.(int64)
 	if !isOffset {
 		offset = int64(len(s.letters))
@@ -44,18 +44,22 @@ func (s *revertingSource) subscribe(_ context.Context, start any, _ int, _ bool)
 			offset = int64(i)
 		}
 	}
-	return newSubscription(closingStream{&letterStream{letters: s.letters, next: offset}}, origin.Origin{Stream: "c.1", Offset: offset}.String(), true), nil
+	stream := &letterStream{letters: s.letters, next: offset, id: s.id}
+	if s.silent {
+		return subscription{Source: stream, isStream: true}, nil
+	}
+	return newSubscription(stream, origin.Origin{Stream: "c.1", Offset: offset}.String(), true), nil
 }
 
 // forward returns the messages of one attempt, and of the next one if the first has rewound.
 func (s *revertingSource) forward(t *testing.T) string {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
 	c := newCursor(definitionWith(t, "src-queue", "log"), s.at, time.Now, slog.New(slog.DiscardHandler), func(int64) { s.reports++ })
 	c.subscribe = s.subscribe
 	var got strings.Builder
-	source, err := c.open(ctx, 10, true)
+	source, err := c.open(t.Context(), 10, true)
 	if err == nil {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
 		messages, failure := source.Receive(ctx)
 		for _, m := range messages {
 			got.Write(m.Body)
@@ -96,6 +100,34 @@ func TestShovelSkipsNothingOfASourceThatHasGoneBack(t *testing.T) {
 			}
 			time.Sleep(c.outage)
 			s.write(c.keep, c.added)
+			if got := s.forward(t); got != c.want || (s.reports == 0) != strings.HasPrefix(name, "intact") {
+				t.Errorf("%s: forwarded %q with %d reports, want %q", name, got, s.reports, c.want)
+			}
+		})
+	}
+}
+
+func TestShovelSkipsNothingOfARabbitMQStreamThatHasGoneBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		outage          time.Duration
+		keep            int
+		added, id, want string
+	}{
+		"intact":                           {time.Hour, 3, "cc", "", "cc"},
+		"intact and idle":                  {time.Hour, 3, "", "", ""},
+		"intact, at once":                  {0, 3, "c", "", "c"},
+		"identical messages":               {time.Minute, 1, "ccc", "", "cccc"},
+		"identical messages, equally many": {time.Minute, 2, "c", "", "ccc"},
+		"shorter, without a new message":   {time.Minute, 1, "", "", "c"},
+		"other message IDs at once":        {0, 1, "ccc", "other", "cccc"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := revertingSource{silent: true, at: position{Source: "s", State: atOffset}}
+			s.write(0, "ccc")
+			s.forward(t)
+			time.Sleep(c.outage)
+			s.write(c.keep, c.added)
+			s.id = c.id
 			if got := s.forward(t); got != c.want || (s.reports == 0) != strings.HasPrefix(name, "intact") {
 				t.Errorf("%s: forwarded %q with %d reports, want %q", name, got, s.reports, c.want)
 			}

@@ -20,14 +20,18 @@ func newSubscription(source forward.Source, report string, hasStreams bool) subs
 
 func (a *attempt) subscribe091(conn *amqpclient.Conn, queue string) subscribe {
 	return func(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error) {
+		name := a.consumerName
+		if p, probes := start.(probeStart); probes {
+			start, name = p.start, ""
+		}
 		arguments := wire.Table{}
 		maps.Copy(arguments, a.consumerArguments)
 		if start != nil && conn.HasStreams() {
 			arguments[streamOffset] = start
 		}
 		var tag string
-		wanted := forward.Subscription{Queue: queue, ConsumerTag: a.consumerName, Arguments: arguments}
-		if a.consumerName == "" {
+		wanted := forward.Subscription{Queue: queue, ConsumerTag: name, Arguments: arguments}
+		if name == "" {
 			wanted.ServerTag = &tag // Warren reports a stream's identity in the tags that it generates
 		}
 		source, err := forward.FromQueue(conn, wanted)(ctx, prefetch, noAck)
@@ -43,7 +47,9 @@ func (a *attempt) subscribe091(conn *amqpclient.Conn, queue string) subscribe {
 }
 
 func (a *attempt) subscribe10(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error) {
-	if start == nil {
+	if p, probes := start.(probeStart); probes {
+		start = p.start
+	} else if start == nil {
 		start = a.consumerArguments[streamOffset]
 	}
 	var r *amqpclient.Receiver

@@ -35,7 +35,9 @@ func (c shovelScript) whilePaused(do func()) {
 }
 
 func TestShovelRemembersItsSourceStreamOffset(t *testing.T) {
-	for name, source := range map[string]string{"amqp091": `"src-queue":"src"`, "amqp10": `"src-protocol":"amqp10","src-address":"/queues/src"`} {
+	for name, source := range map[string]string{
+		"amqp091": `"src-queue":"src"`, "amqp10": `"src-protocol":"amqp10","src-address":"/queues/src"`, "local": `"src-protocol":"local","src-queue":"src"`,
+	} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, cluster *Cluster) {
 				c, keys := shovelScript{cluster, t}, source+`,"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"dst"`
@@ -110,6 +112,8 @@ func TestShovelSkipsNothingOfASourceWhoseDiskGoesBack(t *testing.T) {
 		added  []string // after the revert
 	}{
 		"amqp091, the same body at the checkpoint": {`"src-queue":"src"`, []string{"a", "b", "5", "c"}},
+		"a consumer name, the same body":           {`"src-queue":"src","src-consumer-name":"named"`, []string{"a", "b", "5", "c"}},
+		"amqp10, a consumer name, the same body":   {`"src-protocol":"amqp10","src-address":"/queues/src","src-consumer-name":"named"`, []string{"a", "b", "5"}},
 		"amqp10, shorter":                          {`"src-protocol":"amqp10","src-address":"/queues/src"`, []string{"a"}},
 	} {
 		t.Run(name, func(t *testing.T) {
