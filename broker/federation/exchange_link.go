@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
@@ -33,13 +34,15 @@ const (
 //
 // AMQP cannot list bindings, so a link cannot find stale bindings. Instead, each attempt builds a new internal exchange and then
 // deletes the old exchange. The exchange names alternate between the suffixes " A" and " B". The worker's checkpoint holds
-// the suffix of the fully bound exchange, or "-" if there is none yet.
+// the suffix of the fully bound exchange, or "-" if there is none yet. A space and the marker (see markerPrefix) may follow.
 type exchangeLink struct {
 	*endpoints
 	view      func(func(*topology.Topology))
 	reverts   *revert.Record
 	queue     string
 	suffix    string
+	marker    string
+	unmarked  bool // bindings have changed since the marker was declared
 	bindings  bindingCopier
 	unchecked []*upstreamBinding // bindings still to check in this round
 }
@@ -139,10 +142,15 @@ func (x *exchangeLink) setUp(ctx context.Context) error {
 		maxHops: x.link.Upstream.MaxHops, cluster: x.localCluster, vhost: x.link.VHost, exchange: x.link.VHost + ":" + x.link.Name + " " + x.suffix,
 		upstreamCluster: x.upstreamCluster, upstreamVHost: x.upstreamVHost,
 	}
+	kept := previous
+	if !exists {
+		kept = "-"
+	}
 	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return x.keepOnly(ctx, previous, exists) },
-		x.declareInternalExchange, x.declareUpstreamExchange, x.bindQueue, x.copyBindings,
-		func(ctx context.Context) error { return x.keepOnly(ctx, x.suffix, true) },
+		func(ctx context.Context) error { return x.save(ctx, kept) },
+		func(ctx context.Context) error { return x.deleteInternal(ctx, x.suffix) },
+		x.declareInternalExchange, x.declareUpstreamExchange, x.bindQueue, x.copyBindings, x.mark,
+		func(ctx context.Context) error { return x.deleteInternal(ctx, previous) },
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -160,46 +168,55 @@ func otherSuffix(suffix string) string {
 
 // previousSuffix returns the name suffix (A or B) of the internal exchange to keep while setUp builds a new one. This is normally the
 // suffix in the checkpoint. If no exchange has that suffix, it returns the other one: after a migration from RabbitMQ, the working exchange
-// may have either suffix.
+// may have either suffix. It reports an upstream that does not match the checkpoint.
 func (x *exchangeLink) previousSuffix(ctx context.Context) (suffix string, exists bool, err error) {
-	saved := string(x.handle.Checkpoint())
+	saved, marker, _ := strings.Cut(string(x.handle.Checkpoint()), " ")
 	if suffix = "B"; saved == "A" {
 		suffix = "A"
 	}
-	if exists, err = x.exists(ctx, suffix); exists || err != nil {
+	if exists, err = x.exists(ctx, x.internal(suffix)); err != nil || (exists && marker == "") {
 		return suffix, exists, err
 	}
-	if exists, err = x.exists(ctx, otherSuffix(suffix)); exists && saved == suffix { // the link had deleted that exchange
-		x.reverts.Note(revert.Event{
-			Cause: "federation_went_back", VHost: x.link.VHost,
-			What: fmt.Sprintf("the upstream of the federated exchange %q in vhost %q had the bindings of another moment than this cluster "+
-				"had recorded, so the link copies them again", x.link.Name, x.link.VHost),
-			Loss: "messages that were published upstream while a binding was missing there",
-		})
+	if exists {
+		marked, err := x.exists(ctx, markerPrefix+marker)
+		if marked {
+			x.marker = marker
+		} else if err == nil {
+			x.noteRevert()
+		}
+		return suffix, true, err
+	}
+	switch exists, err = x.exists(ctx, x.internal(otherSuffix(suffix))); {
+	case err != nil || saved != suffix:
+	case exists: // the link had deleted that exchange
+		x.noteRevert()
+	default:
+		x.handle.Logger().Warn("federation link's upstream exchange is gone, so messages published there since then were not federated; "+
+			"its queue has expired or was deleted, or the upstream was restored or replaced", "queue", x.queue)
 	}
 	return otherSuffix(suffix), exists, err
 }
 
-func (x *exchangeLink) exists(ctx context.Context, suffix string) (bool, error) {
-	err := x.call(ctx, &wire.ExchangeDeclare{Exchange: x.internal(suffix), Passive: true})
+func (x *exchangeLink) exists(ctx context.Context, exchange string) (bool, error) {
+	err := x.call(ctx, &wire.ExchangeDeclare{Exchange: exchange, Passive: true})
 	if err != nil && !amqpclient.HasCode(err, wire.NotFound) {
-		return false, fmt.Errorf("cannot look up upstream exchange %q: %w", x.internal(suffix), err)
+		return false, fmt.Errorf("cannot look up upstream exchange %q: %w", exchange, err)
 	}
 	return err == nil, nil
 }
 
-// keepOnly saves suffix in the checkpoint and deletes the other internal exchange. It fails if another node has taken over the link.
-func (x *exchangeLink) keepOnly(ctx context.Context, suffix string, exists bool) error {
-	checkpoint := suffix
-	if !exists {
-		checkpoint = "-"
-	}
-	if err := x.handle.Save(ctx, []byte(checkpoint)); err != nil {
+// save writes the checkpoint. It fails if another node has taken over the link.
+func (x *exchangeLink) save(ctx context.Context, suffix string) error {
+	if err := x.handle.Save(ctx, []byte(strings.TrimSpace(suffix+" "+x.marker))); err != nil {
 		return fmt.Errorf("cannot save the link's state: %w", err)
 	}
-	other := x.internal(otherSuffix(suffix))
-	if err := x.call(ctx, &wire.ExchangeDelete{Exchange: other}); err != nil {
-		return fmt.Errorf("cannot delete upstream exchange %q: %w", other, err)
+	return nil
+}
+
+// deleteInternal deletes an internal exchange. It must follow a save, so that a former owner of the link deletes nothing.
+func (x *exchangeLink) deleteInternal(ctx context.Context, suffix string) error {
+	if err := x.call(ctx, &wire.ExchangeDelete{Exchange: x.internal(suffix)}); err != nil {
+		return fmt.Errorf("cannot delete upstream exchange %q: %w", x.internal(suffix), err)
 	}
 	return nil
 }
@@ -321,7 +338,9 @@ func (x *exchangeLink) followBindings(ctx context.Context, changed <-chan struct
 		case <-changed:
 			err = x.copyBindings(ctx)
 		case <-check.C:
-			err = x.repairBindings(ctx)
+			if err = x.repairBindings(ctx); err == nil {
+				err = x.renewMarker(ctx)
+			}
 		case <-x.upstream.Done():
 			err = fmt.Errorf("lost the connection to the upstream: %w", x.upstream.Err())
 		case <-ctx.Done():
@@ -336,7 +355,9 @@ func (x *exchangeLink) followBindings(ctx context.Context, changed <-chan struct
 func (x *exchangeLink) copyBindings(ctx context.Context) error {
 	var current []*topology.Binding
 	x.view(func(t *topology.Topology) { current = slices.Collect(t.EachBindingFrom(x.link.VHost, x.link.Name)) })
-	return x.send(ctx, x.bindings.update(current))
+	changes := x.bindings.update(current)
+	x.unmarked = x.unmarked || len(changes.add)+len(changes.remove) > 0
+	return x.send(ctx, changes)
 }
 
 // repairBindings redeclares the next batch of upstream bindings, in case some were removed. If an exchange is missing, it fails, so that

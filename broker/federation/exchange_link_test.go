@@ -139,7 +139,7 @@ func TestAnUpstreamThatHasGoneBackIsReportedAndGetsAllBindings(t *testing.T) {
 		if events := reverts.Events(); len(events) > 0 {
 			t.Fatalf("an interrupted first start is reported: %+v", events)
 		}
-		f.checkpoint = []byte(otherSuffix(string(f.checkpoint))) // the upstream has forgotten one more start
+		f.checkpoint = []byte(otherSuffix(string(f.checkpoint[:1]))) // the upstream has forgotten one more start
 		f.change(bind("b"))
 		f.start()
 		f.wantRoutes("B:a B:b")
@@ -176,6 +176,8 @@ func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 	for _, keepCheckpoint := range []bool{true, false} {
 		for failAt, finished := 1, false; !finished; failAt++ {
 			withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
+				reverts := revert.NewRecord(slog.New(slog.DiscardHandler))
+				f.provider.cfg.Reverts = reverts
 				f.change(bind("a"), bind("b"))
 				f.start()
 				f.stop(worker.ErrRestarted)
@@ -200,6 +202,9 @@ func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 				}
 				if got := f.routes(); got != "A:a A:b" && got != "B:a B:b" {
 					t.Errorf("failing at request %d leaves the bindings %q", failAt, got)
+				}
+				if events := reverts.Events(); len(events) > 0 {
+					t.Errorf("failing at request %d is reported: %+v", failAt, events)
 				}
 			})
 		}

@@ -21,7 +21,8 @@ const demandRetryDelay = time.Second
 // queueLink moves messages from an upstream queue to the local queue while the local queue is empty and has a waiting consumer.
 type queueLink struct {
 	*endpoints
-	cfg *Config
+	cfg            *Config
+	warnedOfStream bool
 }
 
 func (p *Provider) runQueueLink(ctx context.Context, l *Link, h *worker.Handle) error {
@@ -30,7 +31,7 @@ func (p *Provider) runQueueLink(ctx context.Context, l *Link, h *worker.Handle) 
 		return err
 	}
 	defer e.close()
-	q := &queueLink{e, &p.cfg}
+	q := &queueLink{endpoints: e, cfg: &p.cfg}
 	if err := q.prepareUpstream(ctx); err != nil {
 		return err
 	}
@@ -106,6 +107,11 @@ func (q *queueLink) rewrite(m *forward.Message) error {
 		return err
 	}
 	uri, source := q.uri.String(), q.link.Upstream.Queue
+	if !q.warnedOfStream && headerIndex(&p, "x-stream-offset") >= 0 { // no proof, because the header stays on a message that leaves a stream
+		q.warnedOfStream = true
+		q.warn(fmt.Sprintf("messages of the upstream queue %q have stream offsets; if it is a stream, the link skips every message that "+
+			"is published while the link is idle, so use a shovel instead", source))
+	}
 	visits, moved := takeVisits(&p, uri, source)
 	if !moved {
 		p.SetHeader("x-original-exchange", wire.AppendLongstr(nil, m.Exchange))

@@ -71,7 +71,9 @@ func describeExchangeLink(up, down *Broker, downName, upName string) string {
 		up.Get(resource+"/"+vhost, &list)
 		lines := make(map[string]bool)
 		for _, item := range list {
-			lines[fmt.Sprintf("%s %+v\n", resource, item)] = true
+			if !strings.HasPrefix(item.Name+item.Source, "federation: marker ") { // only Warren's links have one
+				lines[fmt.Sprintf("%s %+v\n", resource, item)] = true
+			}
 		}
 		text.WriteString(strings.Join(slices.Sorted(maps.Keys(lines)), ""))
 	}

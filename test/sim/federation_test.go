@@ -203,3 +203,35 @@ func TestExchangeLinkDistinguishesClustersWithTheSameName(t *testing.T) {
 		site.Await(time.Minute, "the message arrives", func() bool { return s.browsed(m, "q") == "1" })
 	})
 }
+
+func TestAnExchangeLinkReportsAnUpstreamWhoseDiskGoesBack(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		up := c.federationSite(9, "up")
+		defer up.Close()
+		source, m := up.Machines[0], c.Machines[0]
+		s := c.federationSubscriber(m, "old")
+		c.federateFrom(up, federationPassword, "")
+		c.awaitFederation(m, "running", "")
+		snapshot := source.copyDisk()
+		s.Must(&wire.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "new"})
+		time.Sleep(time.Minute)
+		reported := func() bool {
+			return strings.Contains(m.request("GET", "/api/warren/stuck", "").Body.String(), "federation_went_back")
+		}
+		if reported() {
+			t.Error("doctor reports an intact upstream")
+		}
+
+		source.Kill()
+		source.replaceDisk(snapshot)
+		source.Start()
+		up.AwaitReady(time.Minute)
+		c.Await(time.Minute, "doctor reports the revert", reported)
+		c.awaitFederation(m, "running", "")
+		up.Publisher("publisher", source).publishToTopic("new", "1")
+		s.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
+		if got := s.Deliveries(1, 10*time.Second); got != "1" {
+			t.Errorf("the consumer has got %q", got)
+		}
+	})
+}
