@@ -21,7 +21,7 @@ func (w *world) closeCluster(localUsers ...string) {
 var servedWhileClosed = regexp.MustCompile(`^/api/(` + strings.Join([]string{
 	`standby.*`, `login`, `warren/authenticate`, `auth/attempts/{node}(/source)?`, `reset(/{node})?`,
 	`connections/({name}|username/{user})`, `stream/connections/{vhost}/{name}`,
-	`warren/nodes/{node}(/(maintenance|removal|suspension|gc|collection|log/level|log/rotation|limits/memory|limits/disk))?`,
+	`warren/nodes/{node}(/(maintenance|removal|replaced|suspension|gc|collection|log/level|log/rotation|limits/memory|limits/disk))?`,
 	`warren/groups/{group}/leader`, `warren/recovery/{group}`, `warren/replicas/grow`, `warren/rebalance`, `rebalance/queues`,
 	`warren/object-store/claim`, `warren/streams/{vhost}/{queue}/unavailable/give-up`,
 	`queues/quorum/({vhost}/{queue}/(leader|replicas/add|replicas/delete)|replicas/on/{node}/(grow|shrink))`,
