@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 func (o Open) apply(c *change) (Result, error) {
@@ -37,9 +38,9 @@ func (o Open) apply(c *change) (Result, error) {
 	c.modify(s, func() {
 		s.Generation, s.Owner, s.User = c.nextSerial(), owner, o.User
 		if c.level >= level.Seventh {
-			// The publish numbers follow the skips of the serial number, because a flow record can go back in time while queues remember
-			// its stamps. The rounding leaves them alone between two skips.
-			s.NextNumber = max(s.NextNumber, c.serial>>20<<20)
+			// A flow record can go back in time while queues remember its stamps, so each connection starts above all earlier ones. The time
+			// covers a revert of the record's group alone. The serial number is added, because its skips can be ahead of the clock.
+			s.NextNumber = max(s.NextNumber, c.serial+lineage.Floor(c.Now.UnixNano()))
 		}
 		s.Expiry, s.Disconnected, s.Will = o.Expiry, time.Time{}, o.Will
 	})

@@ -56,13 +56,17 @@ func (ChangeFlows) command() {}
 // Level returns the lowest level that supports the command.
 func (ChangeFlows) Level() uint64 { return level.Fourth }
 
-func (s *State) changeFlows(c ChangeFlows) Result {
+func (s *State) changeFlows(m moment, c ChangeFlows) Result {
 	s.level = max(s.level, c.Level())
+	claimEpoch := c.Epoch
+	if s.level >= level.Seventh { // the group's disks can have gone back before any term
+		claimEpoch = m.term
+	}
 	results := make([]FlowResult, len(c.Changes))
 	for i := range c.Changes {
 		switch change := &c.Changes[i]; change.Action {
 		case FlowClaim:
-			results[i] = s.claim(change, c.Epoch)
+			results[i] = s.claim(change, claimEpoch)
 		case FlowUnclaim:
 			results[i] = s.claims.Unclaim(change)
 		default:

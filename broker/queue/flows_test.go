@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/testtier"
 )
 
@@ -157,6 +158,30 @@ func TestRepeatedClaimsOnAMessageGetTheSameProducerSequenceNumber(t *testing.T) 
 		if r := g.change(FlowChange{Action: FlowClaim, Queue: 1, Seq: 1}); r.Status != FlowLost || len(g.one.claims) != 0 {
 			t.Fatalf("seed %d: a deleted queue has claims: %+v", seed, r)
 		}
+	}
+}
+
+// The session's queue is in another group, and remembers the stamps of the abandoned history.
+func TestAClaimRepeatsNoStampAfterItsGroupGoesBack(t *testing.T) {
+	claim := func(s *State, term, seq uint64) *Stamp {
+		results, _ := s.Apply(Entry{Term: term, Commands: []Command{ChangeFlows{Changes: FlowChanges{{Action: FlowClaim, Queue: 1, Seq: seq}}}}})
+		return &results[0].Flows[0].Claim.Stamp
+	}
+	s := NewState()
+	s.Apply(Entry{Term: 1, Commands: []Command{Level{Level: level.Seventh}, Configure{Queue: 1}}})
+	open := *claim(s, 1, 1)
+	restored, err := RestoreState(s.AppendSnapshot(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	receiver, abandoned := newProducers(), claim(s, 1, 2)
+	receiver.observe(abandoned, 0)
+	receiver.record(abandoned)
+	if stamp := claim(restored, 9, 2); receiver.observe(stamp, 0) {
+		t.Errorf("a new message has the stamp %+v, which counts as a duplicate", stamp)
+	}
+	if stamp := *claim(restored, 9, 1); stamp != open {
+		t.Errorf("the stamp of an open claim has changed from %+v to %+v", open, stamp)
 	}
 }
 

@@ -219,7 +219,7 @@ func (s *State) apply(m moment, c Command) Result {
 		s.level = max(s.level, c.Level())
 		return Result{Status: Applied}
 	case ChangeFlows:
-		return s.changeFlows(c)
+		return s.changeFlows(m, c)
 	case MirrorClaims:
 		return s.mirrorClaims(c)
 	case ChangeRetained:

@@ -235,6 +235,37 @@ func TestQoS2SequenceNumbersAreNotReusedAfterAForcedRecovery(t *testing.T) {
 	})
 }
 
+// The receiving queue is in another group, and remembers the stamps of the abandoned history.
+func TestQoS2NumbersAreNotReusedAfterTheirGroupGoesBack(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		flows := r.withFlows(level.Seventh)
+		var last uint64
+		r.bindQueue("t")
+		r.OnPublish = func(_ context.Context, m *queue.Message) error {
+			if m.Stamp.Number <= last {
+				t.Errorf("message %s has the number %d, but %d was used already", m.Body, m.Stamp.Number, last)
+			}
+			last = m.Stamp.Number
+			return nil
+		}
+		publish := func(c *client, body string) {
+			c.send(mc.Publish(1, "t", body, 2)).expect("PUBREC #1")
+			c.send(mc.Ack(packet.PUBREL, 1)).expect("PUBCOMP #1")
+		}
+		c := r.connect(v5, mc.Persistent("c"))
+		publish(c, "a")
+		snapshot := flows.state.AppendSnapshot(nil)
+		publish(c, "b")
+		for _, body := range []string{"c", "d"} {
+			c.drop()
+			flows.locked(func() { flows.state = must(queue.RestoreState(snapshot)) })
+			time.Sleep(time.Second)
+			c = r.open(v5, mc.Persistent("c"), "CONNACK present")
+			publish(c, body)
+		}
+	})
+}
+
 func TestPacketsThatArriveDuringACommitShareTheNextCommit(t *testing.T) {
 	for _, test := range []struct{ messages, size, commits int }{{200, 1 << 10, 2}, {4, readAheadBytes, 4}} {
 		messages, size, wantCommits := test.messages, test.size, test.commits

@@ -16,7 +16,7 @@ const claimsPerProducer = ident.MaxStampsPerProducer / 4
 type Claims map[ident.ID]*queueClaims
 
 type queueClaims struct {
-	epoch    uint64           // the recovery epoch in which producer was chosen
+	epoch    uint64           // the recovery epoch in which producer was chosen; from level 7, the term
 	producer ident.ProducerID // producer ID for the stamps of new claims
 	issued   uint64           // the stamp number of the last claim
 	open     []Claim          // oldest first
@@ -68,7 +68,7 @@ func (qc *queueClaims) dropSettled(removed func(seq uint64) bool) {
 }
 
 // nextStamp returns the deduplication stamp for a new claim. The stamp's floor is the number of the producer's oldest open claim. The
-// producer ID changes after a forced recovery, because queues may remember numbers from the lost part of the log.
+// producer ID changes with the epoch, because queues may remember numbers from a lost part of the log.
 func (qc *queueClaims) nextStamp(c *Change, epoch uint64) ident.Stamp {
 	qc.issued++
 	floor := qc.issued
