@@ -796,14 +796,18 @@ func (x *Subscribe) GetConsumer() *Consumer {
 }
 
 type Resume struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
-	Queue         uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Consumer      *Consumer              `protobuf:"bytes,3,opt,name=consumer,proto3" json:"consumer,omitempty"`
-	Cancelled     bool                   `protobuf:"varint,4,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	Held          []*Span                `protobuf:"bytes,5,rep,name=held,proto3" json:"held,omitempty"`
-	Get           bool                   `protobuf:"varint,6,opt,name=get,proto3" json:"get,omitempty"`       // the unacknowledged messages were delivered by basic.get
-	Active        bool                   `protobuf:"varint,7,opt,name=active,proto3" json:"active,omitempty"` // of a queue with a single active consumer, as far as the edge knows
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Sub       uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
+	Queue     uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Consumer  *Consumer              `protobuf:"bytes,3,opt,name=consumer,proto3" json:"consumer,omitempty"`
+	Cancelled bool                   `protobuf:"varint,4,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Held      []*Span                `protobuf:"bytes,5,rep,name=held,proto3" json:"held,omitempty"`
+	Get       bool                   `protobuf:"varint,6,opt,name=get,proto3" json:"get,omitempty"`       // the unacknowledged messages were delivered by basic.get
+	Active    bool                   `protobuf:"varint,7,opt,name=active,proto3" json:"active,omitempty"` // of a queue with a single active consumer, as far as the edge knows
+	// The latest position from a ConsumeEvent of the group, or zero. Releases up to 0.5.0 neither send nor check it.
+	HistoryTerm   uint64 `protobuf:"varint,8,opt,name=history_term,json=historyTerm,proto3" json:"history_term,omitempty"`
+	HistoryBegan  int64  `protobuf:"varint,9,opt,name=history_began,json=historyBegan,proto3" json:"history_began,omitempty"`
+	HistoryIndex  uint64 `protobuf:"varint,10,opt,name=history_index,json=historyIndex,proto3" json:"history_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -885,6 +889,27 @@ func (x *Resume) GetActive() bool {
 		return x.Active
 	}
 	return false
+}
+
+func (x *Resume) GetHistoryTerm() uint64 {
+	if x != nil {
+		return x.HistoryTerm
+	}
+	return 0
+}
+
+func (x *Resume) GetHistoryBegan() int64 {
+	if x != nil {
+		return x.HistoryBegan
+	}
+	return 0
+}
+
+func (x *Resume) GetHistoryIndex() uint64 {
+	if x != nil {
+		return x.HistoryIndex
+	}
+	return 0
 }
 
 type Resumed struct {
@@ -1559,6 +1584,10 @@ type ConsumeEvent struct {
 	//	*ConsumeEvent_ReserveMemory
 	Event         isConsumeEvent_Event `protobuf_oneof:"event"`
 	AcceptsWindow bool                 `protobuf:"varint,21,opt,name=accepts_window,json=acceptsWindow,proto3" json:"accepts_window,omitempty"` // with attached: the leader understands DeliveryWindow
+	// A lineage.Point that includes all messages that were sent or announced so far, or zero.
+	HistoryTerm   uint64 `protobuf:"varint,13,opt,name=history_term,json=historyTerm,proto3" json:"history_term,omitempty"`
+	HistoryBegan  int64  `protobuf:"varint,14,opt,name=history_began,json=historyBegan,proto3" json:"history_began,omitempty"`
+	HistoryIndex  uint64 `protobuf:"varint,15,opt,name=history_index,json=historyIndex,proto3" json:"history_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1725,6 +1754,27 @@ func (x *ConsumeEvent) GetAcceptsWindow() bool {
 		return x.AcceptsWindow
 	}
 	return false
+}
+
+func (x *ConsumeEvent) GetHistoryTerm() uint64 {
+	if x != nil {
+		return x.HistoryTerm
+	}
+	return 0
+}
+
+func (x *ConsumeEvent) GetHistoryBegan() int64 {
+	if x != nil {
+		return x.HistoryBegan
+	}
+	return 0
+}
+
+func (x *ConsumeEvent) GetHistoryIndex() uint64 {
+	if x != nil {
+		return x.HistoryIndex
+	}
+	return 0
 }
 
 type isConsumeEvent_Event interface {
@@ -3484,7 +3534,7 @@ const file_edge_proto_rawDesc = "" +
 	"\tSubscribe\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12/\n" +
-	"\bconsumer\x18\x03 \x01(\v2\x13.warren.v1.ConsumerR\bconsumer\"\xce\x01\n" +
+	"\bconsumer\x18\x03 \x01(\v2\x13.warren.v1.ConsumerR\bconsumer\"\xbb\x02\n" +
 	"\x06Resume\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12/\n" +
@@ -3492,7 +3542,11 @@ const file_edge_proto_rawDesc = "" +
 	"\tcancelled\x18\x04 \x01(\bR\tcancelled\x12#\n" +
 	"\x04held\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x04held\x12\x10\n" +
 	"\x03get\x18\x06 \x01(\bR\x03get\x12\x16\n" +
-	"\x06active\x18\a \x01(\bR\x06active\"\t\n" +
+	"\x06active\x18\a \x01(\bR\x06active\x12!\n" +
+	"\fhistory_term\x18\b \x01(\x04R\vhistoryTerm\x12#\n" +
+	"\rhistory_began\x18\t \x01(\x03R\fhistoryBegan\x12#\n" +
+	"\rhistory_index\x18\n" +
+	" \x01(\x04R\fhistoryIndex\"\t\n" +
 	"\aResumed\"a\n" +
 	"\x03Get\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
@@ -3536,7 +3590,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\"\x1b\n" +
 	"\aRelease\x12\x10\n" +
-	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xe4\x04\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xd1\x05\n" +
 	"\fConsumeEvent\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03sub\x18\x02 \x01(\x04R\x03sub\x12\x1f\n" +
@@ -3558,7 +3612,10 @@ const file_edge_proto_rawDesc = "" +
 	"\adrained\x18\v \x01(\v2\x12.warren.v1.DrainedH\x00R\adrained\x12>\n" +
 	"\rstream_status\x18\f \x01(\v2\x17.warren.v1.StreamStatusH\x00R\fstreamStatus\x12A\n" +
 	"\x0ereserve_memory\x18\x14 \x01(\v2\x18.warren.v1.ReserveMemoryH\x00R\rreserveMemory\x12%\n" +
-	"\x0eaccepts_window\x18\x15 \x01(\bR\racceptsWindowB\a\n" +
+	"\x0eaccepts_window\x18\x15 \x01(\bR\racceptsWindow\x12!\n" +
+	"\fhistory_term\x18\r \x01(\x04R\vhistoryTerm\x12#\n" +
+	"\rhistory_began\x18\x0e \x01(\x03R\fhistoryBegan\x12#\n" +
+	"\rhistory_index\x18\x0f \x01(\x04R\fhistoryIndexB\a\n" +
 	"\x05event\"B\n" +
 	"\x0eDeliveryWindow\x12\x1a\n" +
 	"\breceived\x18\x01 \x01(\x03R\breceived\x12\x14\n" +

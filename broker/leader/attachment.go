@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // attachment is the engine's state for one edge, which is a node with client connections.
@@ -16,6 +17,7 @@ type attachment struct {
 	before   map[uint64]*sub // subscriptions from before the edge reconnected, kept until it sends Resumed
 	number   uint64          // the latest Settle.Number
 	resuming []Request       // the requests that are buffered between the first Resume and Resumed
+	verified bool            // the first Resumed has arrived, and the subscriptions of an abandoned history are canceled
 	watchdog watchdog
 	memory   linkMemory
 
@@ -36,7 +38,14 @@ type Attachment struct {
 // Attach connects an edge to the engine. The Outlet receives the edge's events. If the edge was already attached, Attach replaces the old
 // attachment and keeps its subscriptions for resuming. The edge must then send its Resume requests, if any, followed by Resumed.
 func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
-	at := &attachment{edge: edge, out: out, attached: true, subs: make(map[uint64]*sub)}
+	return e.AttachWithHistory(edge, func(ev Event, _ lineage.Point) { out.Send(ev) })
+}
+
+// AttachWithHistory is like Attach, and send has the contract of an Outlet. Each event comes with a position in the group's history that
+// includes all messages sent or announced so far, or with zero. The edge must return the latest position in Resume.History.
+func (e *Engine) AttachWithHistory(edge EdgeID, send func(Event, lineage.Point)) (*Attachment, error) {
+	at := &attachment{edge: edge, attached: true, subs: make(map[uint64]*sub)}
+	at.out = &historyOutlet{e, at, send}
 	ok := e.loop.Post(func() {
 		old := e.edges[edge]
 		e.edges[edge] = at

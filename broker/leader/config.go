@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // Config holds an engine's dependencies and options.
@@ -18,6 +19,10 @@ type Config struct {
 	Memory *budget.Budget
 	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
+	// FirstTerm is the first term of the group's recovery epoch.
+	FirstTerm uint64
+	// Reverts is for Warren's own use, and may be nil.
+	Reverts *revert.Record
 	// Frozen must be set if the group is frozen (see queue.Freeze). The caller replaces the engine when the group freezes or thaws.
 	Frozen bool
 	// Standby reports whether the cluster is a standby. Only then does a frozen engine discard the dead letters of a deleted queue. The

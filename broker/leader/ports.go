@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 var (
@@ -215,6 +216,8 @@ type Resume struct {
 	Get       bool     // the messages in Held came from basic.get, not from a consumer
 	Active    bool     // the value from the latest Subscribed or Active event
 	Held      []Span
+	// History is the latest position that the edge has got from the group, or zero; see Engine.AttachWithHistory.
+	History lineage.Point
 }
 
 // Resumed follows the last of an attachment's Resume requests and retransmitted Settle requests. The engine applies those requests together

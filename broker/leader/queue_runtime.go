@@ -43,6 +43,7 @@ func (e *Engine) newRuntime(s *queue.State, sq *queue.Queue) *queueRuntime {
 		q.arriving = r.Number
 		e.noteInherited(s, sq)
 	}
+	e.store.Seen = s.Lineage().Last()
 	seen := sq.Mark()
 	if last, ok := e.lastAtStart[sq.ID()]; ok {
 		seen = min(seen, last)

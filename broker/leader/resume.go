@@ -34,10 +34,9 @@ func (e *Engine) resume(at *attachment, r Resume) {
 		at.resumeBrowser(q, r, old)
 		return
 	}
+	// Resume.History proves nothing if the queue has moved since the deliveries, or if a node of 0.5.0 was involved.
 	if old == nil && !q.dispatch.Traits().KeepsMessages && slices.ContainsFunc(r.Held, func(s Span) bool { return q.msgs.NeverDelivered(tracker.Span(s)) }) {
-		e.cfg.Logger.Warn("consumer canceled, because its queue has gone back to a time before its unacknowledged messages",
-			"queue", q.settings.Name, "node", at.edge.Node)
-		at.out.Send(Cancelled{Sub: r.Sub, Err: ErrNoQueue}) // its acknowledgements would settle other messages
+		e.cancelReverted(at, r)
 		return
 	}
 	var previous *dispatch.Consumer
@@ -91,6 +90,7 @@ func (e *Engine) resumed(at *attachment) {
 			q.msgs.IndexSettlement(&s)
 		}
 	}
+	e.cancelAbandoned(at)
 	for _, r := range at.resuming {
 		e.do(at, r)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -45,6 +46,7 @@ type attachment struct {
 	renewed        time.Time           // when a delivery lease was last renewed, on any link
 	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
+	history        lineage.Point       // the group's history that the subscriptions' sequence numbers belong to; see leader.Resume
 	releasing      int                 // number of subscriptions that wait only for their last settlements to commit
 	progress       chan struct{}       // closed when a settlement commits or a subscription ends
 }
@@ -101,6 +103,9 @@ func (a *attachment) run(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; {
 		a.mu.Lock()
 		busy := a.busy()
+		if !busy { // a subscription that arrives from another group does not depend on it
+			a.history = lineage.Point{}
+		}
 		a.mu.Unlock()
 		if !busy {
 			select {
@@ -257,9 +262,13 @@ func (s *subscription) resume(sent []leader.Settle) (resume leader.Request, afte
 	case cancelling:
 		after = append(after, leader.Cancel{Sub: s.id, Closing: s.closing})
 	}
+	var history lineage.Point
+	if link := s.a.link; link.term >= s.a.term { // a deposed leader may lack the position, although nothing is lost
+		history = s.a.history
+	}
 	return leader.Resume{
 		Sub: s.id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: s.heldSpans(uncommitted),
-		Get: s.sink == nil, Active: s.active && s.state == consuming,
+		Get: s.sink == nil, Active: s.active && s.state == consuming, History: history,
 	}, after
 }
 
@@ -327,13 +336,16 @@ func (a *attachment) due() bool {
 }
 
 // event handles an event from the engine behind link.
-func (a *attachment) event(link *consumeLink, event leader.Event) {
+func (a *attachment) event(link *consumeLink, event leader.Event, history lineage.Point) {
 	a.events.Lock()
 	defer a.events.Unlock()
 	a.mu.Lock()
 	if a.link != link || link.term < a.term {
 		a.mu.Unlock()
 		return
+	}
+	if history.Index > 0 {
+		a.history = history
 	}
 	var sink consume.Sink
 	var list []leader.Delivery
@@ -374,9 +386,7 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 			s.next = ev.Next
 		}
 	case leader.StreamStatus:
-		if a.e.streams.Announce(link.node, link.term, ev) {
-			notify = a.cancelReaders(ev.Queue)
-		}
+		a.e.streams.Announce(link.node, link.term, ev)
 	case leader.Settled:
 		a.settled(ev.Number)
 	case leader.Reserve:

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/varint"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -275,7 +276,8 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 			Sub: r.Sub, Queue: uint64(r.Queue), Consumer: toConsumer(r.Consumer)}}}
 	case leader.Resume:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resume{Resume: &pb.Resume{
-			Sub: r.Sub, Queue: uint64(r.Queue), Consumer: toConsumer(r.Consumer), Cancelled: r.Cancelled, Held: toSpans(r.Held), Get: r.Get, Active: r.Active}}}
+			Sub: r.Sub, Queue: uint64(r.Queue), Consumer: toConsumer(r.Consumer), Cancelled: r.Cancelled, Held: toSpans(r.Held), Get: r.Get, Active: r.Active,
+			HistoryTerm: r.History.Term, HistoryBegan: r.History.Began, HistoryIndex: r.History.Index}}}
 	case leader.Resumed:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resumed{Resumed: &pb.Resumed{}}}
 	case leader.Get:
@@ -310,7 +312,8 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		return leader.Subscribe{Sub: r.Subscribe.Sub, Queue: queue.ID(r.Subscribe.Queue), Consumer: fromConsumer(r.Subscribe.Consumer)}, true
 	case *pb.ConsumeRequest_Resume:
 		return leader.Resume{Sub: r.Resume.Sub, Queue: queue.ID(r.Resume.Queue), Consumer: fromConsumer(r.Resume.Consumer),
-			Cancelled: r.Resume.Cancelled, Held: fromSpans(r.Resume.Held), Get: r.Resume.Get, Active: r.Resume.Active}, true
+			Cancelled: r.Resume.Cancelled, Held: fromSpans(r.Resume.Held), Get: r.Resume.Get, Active: r.Resume.Active,
+			History: lineage.Point{Term: r.Resume.HistoryTerm, Began: r.Resume.HistoryBegan, Index: r.Resume.HistoryIndex}}, true
 	case *pb.ConsumeRequest_Resumed:
 		return leader.Resumed{}, true
 	case *pb.ConsumeRequest_Get:
@@ -375,6 +378,16 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 		return &pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Settled{Settled: ev.Number}}
 	}
 	panic("edge: unknown event type")
+}
+
+// withHistory adds a position to an event.
+func withHistory(e *pb.ConsumeEvent, p lineage.Point) *pb.ConsumeEvent {
+	e.HistoryTerm, e.HistoryBegan, e.HistoryIndex = p.Term, p.Began, p.Index
+	return e
+}
+
+func historyOf(e *pb.ConsumeEvent) lineage.Point {
+	return lineage.Point{Term: e.HistoryTerm, Began: e.HistoryBegan, Index: e.HistoryIndex}
 }
 
 func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/lineage"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -44,11 +45,6 @@ func (a *attachment) leaveIfCutOff() {
 	}
 }
 
-// outletFunc adapts a function to leader.Outlet.
-type outletFunc func(leader.Event)
-
-func (f outletFunc) Send(ev leader.Event) { f(ev) }
-
 // connectLocal attaches to an engine in this process.
 func (a *attachment) connectLocal(node string) (*consumeLink, error) {
 	engine, term, ok := a.e.cfg.Local.Engine(a.target.Group)
@@ -60,7 +56,7 @@ func (a *attachment) connectLocal(node string) (*consumeLink, error) {
 	link.window = newDeliveryWindow(a.e.cfg.Memory)
 	var detached atomic.Bool
 	link.lease.Load().Leading = func() bool { return engine.Leased() && !detached.Load() }
-	at, err := engine.Attach(a.e.cfg.Self, outletFunc(func(ev leader.Event) { a.event(link, ev) }))
+	at, err := engine.AttachWithHistory(a.e.cfg.Self, func(ev leader.Event, history lineage.Point) { a.event(link, ev, history) })
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +123,7 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 				a.e.logger.Error("cannot decode a message from the queue leader", "node", node, "group", a.target.Group, "error", err)
 				return
 			}
-			a.event(link, ev)
+			a.event(link, ev, historyOf(m))
 		}
 	})
 	return link, nil

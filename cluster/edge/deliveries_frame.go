@@ -8,10 +8,14 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // copiedBodyBytes is the largest body size for which copying is cheaper than sending a separate buffer.
 const copiedBodyBytes = 4 << 10
+
+// headBytes is the most that precedes the payload of a frame: six tags and six varints.
+const headBytes = 6 * (1 + 10)
 
 // deliveriesFrame is an encoded ConsumeEvent with deliveries. It can be sent only once, because gRPC frees its buffers.
 type deliveriesFrame mem.BufferSlice
@@ -26,8 +30,7 @@ func (deliveriesFrame) UnmarshalFrame(mem.BufferSlice) error { return errors.Err
 
 // frameDeliveries encodes deliveries as a ConsumeEvent. It copies small bodies into a pooled buffer. Large bodies are referenced without a
 // copy, which is safe because bodies are immutable.
-func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
-	const headBytes = 3 * (1 + 10) // three tags and three varints
+func frameDeliveries(term uint64, history lineage.Point, ev leader.Deliveries) deliveriesFrame {
 	size, referenced := 0, 0
 	for i := range ev.List {
 		size += deliverySize(&ev.List[i])
@@ -37,8 +40,7 @@ func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 	}
 	pooled := peer.Buffers().Get(headBytes + size - referenced)
 	b := (*pooled)[:0] // never outgrows the pooled buffer, because deliverySize is exact
-	b = protowire.AppendVarint(protowire.AppendTag(b, 1, protowire.VarintType), term)
-	b = protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), ev.Sub)
+	b = appendEventHead(b, term, ev.Sub, history)
 	b = protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.BytesType), uint64(size))
 
 	whole := mem.NewBuffer(pooled, peer.Buffers())
@@ -62,16 +64,24 @@ func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 }
 
 // frameGot returns the gRPC message for a Got event. A large body is referenced, not copied.
-func frameGot(term uint64, ev leader.Got) any {
+func frameGot(term uint64, history lineage.Point, ev leader.Got) any {
 	body := ev.Delivery.Message.Body
 	if !ev.OK || len(body) <= copiedBodyBytes {
-		return toEvent(term, ev)
+		return withHistory(toEvent(term, ev), history)
 	}
 	got := protowire.AppendVarint(protowire.AppendTag(nil, 3, protowire.VarintType), ev.Remaining)
 	got = protowire.AppendVarint(protowire.AppendTag(got, 2, protowire.BytesType), uint64(deliverySize(&ev.Delivery)))
 	got = appendDeliveryHead(got, &ev.Delivery)
-	b := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), term)
-	b = protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), ev.Sub)
+	b := appendEventHead(make([]byte, 0, headBytes+len(got)), term, ev.Sub, history)
 	b = protowire.AppendVarint(protowire.AppendTag(b, 5, protowire.BytesType), uint64(len(got)+len(body)))
 	return deliveriesFrame{mem.SliceBuffer(append(b, got...)), mem.SliceBuffer(body)}
+}
+
+// appendEventHead appends the fields that all events have.
+func appendEventHead(b []byte, term, sub uint64, history lineage.Point) []byte {
+	b = protowire.AppendVarint(protowire.AppendTag(b, 1, protowire.VarintType), term)
+	b = protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), sub)
+	b = protowire.AppendVarint(protowire.AppendTag(b, 13, protowire.VarintType), history.Term)
+	b = protowire.AppendVarint(protowire.AppendTag(b, 14, protowire.VarintType), uint64(history.Began))
+	return protowire.AppendVarint(protowire.AppendTag(b, 15, protowire.VarintType), history.Index)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -39,12 +40,13 @@ func generatedEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 // Nodes of version 0.1.0 decode the frame with the generated code.
 func TestDeliveriesFrameMatchesGeneratedCode(t *testing.T) {
 	const large = copiedBodyBytes + 1
+	history := lineage.Point{Term: math.MaxUint64, Began: -2, Index: math.MaxUint64 - 2}
 	for _, sizes := range [][]int{{}, {0}, {12}, {copiedBodyBytes}, {large}, {large, large}, {large, 0}, {2000, large, 2000, 2 << 20, 1}} {
 		ev := deliveriesOfSizes(sizes...)
-		frame := frameDeliveries(math.MaxUint64, ev).MarshalFrame()
-		frameDeliveries(1, deliveriesOfSizes(sizes...)).MarshalFrame().Free() // must not overwrite the first frame's buffer
+		frame := frameDeliveries(math.MaxUint64, history, ev).MarshalFrame()
+		frameDeliveries(1, history, deliveriesOfSizes(sizes...)).MarshalFrame().Free() // must not overwrite the first frame's buffer
 		var got pb.ConsumeEvent
-		if err := proto.Unmarshal(frame.Materialize(), &got); err != nil || !proto.Equal(&got, generatedEvent(math.MaxUint64, ev)) {
+		if err := proto.Unmarshal(frame.Materialize(), &got); err != nil || !proto.Equal(&got, withHistory(generatedEvent(math.MaxUint64, ev), history)) {
 			t.Errorf("bodies of %d bytes: the generated code decodes another message, error %v", sizes, err)
 		}
 		frame.Free()

@@ -109,26 +109,6 @@ func (d *directRead) stop(cause error) {
 	}
 }
 
-// cancelReaders ends the direct consumers of a stream that has gone back, because they would skip the new messages below their positions.
-// The returned function notifies them. The caller holds a.mu.
-func (a *attachment) cancelReaders(id queue.ID) (notify func()) {
-	var sinks []consume.Sink
-	for _, s := range a.subs {
-		if s.queue == id && s.direct != nil && s.state != subscribing {
-			if sink, _ := s.cancelled(leader.ErrNoQueue); sink != nil {
-				sinks = append(sinks, sink)
-			}
-		}
-	}
-	a.link.fail() // the leader ends the subscriptions that the next link does not resume
-	return func() {
-		a.e.logger.Warn("stream consumers canceled, because their stream has gone back in time", "queue_id", id, "consumers", len(sinks))
-		for _, sink := range sinks {
-			sink.Cancelled(leader.ErrNoQueue)
-		}
-	}
-}
-
 // subscribeDirect registers a direct consumer at the stream's leader, and positions its cursor.
 func (e *Edge) subscribeDirect(
 	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink consume.Sink,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -123,18 +124,18 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	defer events.wait()
 	defer cancel()
 	events.put(&pb.ConsumeEvent{Term: term, JoinsSpans: true, AcceptsWindow: true, Event: &pb.ConsumeEvent_Attached{Attached: true}})
-	at, err := engine.Attach(caller, outletFunc(func(ev leader.Event) {
+	at, err := engine.AttachWithHistory(caller, func(ev leader.Event, history lineage.Point) {
 		switch ev := ev.(type) {
 		case leader.Evicted:
 			events.put(nil)
 		case leader.Deliveries:
-			events.put(frameDeliveries(term, ev))
+			events.put(frameDeliveries(term, history, ev))
 		case leader.Got:
-			events.put(frameGot(term, ev))
+			events.put(frameGot(term, history, ev))
 		default:
-			events.put(toEvent(term, ev))
+			events.put(withHistory(toEvent(term, ev), history))
 		}
-	}))
+	})
 	if err != nil {
 		return notLeading(attach.Group)
 	}

@@ -81,13 +81,14 @@ func (s *Streams) release(w *watch) {
 	}
 }
 
-// Announce passes a status from a stream's leader to the stream's cursors. It does not block. It reports whether the stream has
-// become shorter, which means that its disks have gone back in time.
-func (s *Streams) Announce(node string, term uint64, status leader.StreamStatus) (wentBack bool) {
+// Announce passes a status from a stream's leader to the stream's cursors. It does not block.
+func (s *Streams) Announce(node string, term uint64, status leader.StreamStatus) {
 	s.mu.RLock()
 	w := s.watches[status.Queue]
 	s.mu.RUnlock()
-	return w != nil && w.announce(announcement{status, node, term})
+	if w != nil {
+		w.announce(announcement{status, node, term})
+	}
 }
 
 // replica returns this node's replica of a group, unless a forced recovery has discarded its messages.

@@ -56,10 +56,9 @@ func newWatch(s *Streams, group uint64, id queue.ID) *watch {
 	return w
 }
 
-func (w *watch) announce(a announcement) (wentBack bool) {
+func (w *watch) announce(a announcement) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	wentBack = a.term > w.latest.term && a.Next < w.latest.Next
 	if a.node != w.latest.node {
 		w.remote.preferred.Store(new(a.node))
 	}
@@ -67,7 +66,6 @@ func (w *watch) announce(a announcement) (wentBack bool) {
 	w.publish(w.tail.Load().end)
 	w.committed.Store(a.Next)
 	wait.Signal(w.wake)
-	return wentBack
 }
 
 // publish wakes the cursors if the end or the pause has changed. The caller holds mu.

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/streamentry"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // Log is the subset of leader.Log used by the engine's components. It omits the Raft lease, which is checked only by the engine.
@@ -20,6 +21,9 @@ type Log interface {
 // Reader reads from a Log. To avoid allocating a closure per lookup, it keeps the lookup's arguments in its own fields. Concurrent lookups
 // would overwrite these fields, so all methods except Message and Open must be called on the engine's goroutine.
 type Reader struct {
+	// Seen is the last entry of the newest state that the engine has read. It includes every message that the engine knows.
+	Seen lineage.Point
+
 	log    Log
 	loop   *loop.Loop
 	locked func(*queue.State) // the run method, bound once to avoid allocations
@@ -44,6 +48,7 @@ func NewReader(log Log, l *loop.Loop) *Reader {
 }
 
 func (r *Reader) run(st *queue.State) {
+	r.Seen = st.Lineage().Last()
 	switch sq := st.Queue(r.queue); {
 	case sq == nil:
 		r.found = false
