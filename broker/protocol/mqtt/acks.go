@@ -35,6 +35,7 @@ type acks struct {
 	nextNumber uint64
 	unstaged   uint64 // lowest publish number that may still be in the connection's batches
 	staleBelow uint64 // recovery threshold; lower publish numbers predate a forced recovery
+	resumed    bool   // whether the client has finished resending, which its first new QoS 2 message shows
 }
 
 type pendingAck struct {
@@ -87,10 +88,11 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	if qos == 2 {
 		e, known := a.unreleased[id]
 		// A restore or forced recovery can revive a completed QoS 2 handshake. The client may since have reused its packet ID for a new
-		// message.
-		if !dup && !e.current && (mqttstate.IsRestored(e.number) || e.number < a.staleBelow) {
+		// message. So can a disk that goes back in time, which leaves no sign. Some clients resend without DUP, but all resend first.
+		if !dup && !e.current && (a.resumed || mqttstate.IsRestored(e.number) || e.number < a.staleBelow) {
 			known = false
 		}
+		a.resumed = a.resumed || (!known && !dup)
 		if !known {
 			if err := a.reserveExchange(); err != nil {
 				return r, err

@@ -266,6 +266,32 @@ func TestQoS2NumbersAreNotReusedAfterTheirGroupGoesBack(t *testing.T) {
 	})
 }
 
+// The handshake of packet ID 1 is open in the snapshot, and has since been completed.
+func TestAHandshakeThatARevertRevivesDropsNoNewMessage(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		flows := r.withFlows(level.Seventh)
+		numbers := map[string]uint64{}
+		r.bindQueue("t")
+		r.OnPublish = func(_ context.Context, m *queue.Message) error {
+			numbers[string(m.Body)] = m.Stamp.Number
+			return nil
+		}
+		c := r.connect(v5, mc.Persistent("c"))
+		c.send(mc.Publish(1, "t", "old", 2)).expect("PUBREC #1")
+		snapshot := flows.state.AppendSnapshot(nil)
+		c.send(mc.Ack(packet.PUBREL, 1)).expect("PUBCOMP #1")
+		c.drop()
+		flows.locked(func() { flows.state = must(queue.RestoreState(snapshot)) })
+		time.Sleep(time.Second)
+		c = r.open(v5, mc.Persistent("c"), "CONNACK present")
+		c.send(mc.Publish(2, "t", "first", 2)).expect("PUBREC #2")
+		c.send(mc.Publish(1, "t", "second", 2)).expect("PUBREC #1")
+		if numbers["second"] <= numbers["first"] {
+			t.Errorf("the messages have the numbers %v, so a queue would drop the second as a duplicate", numbers)
+		}
+	})
+}
+
 func TestPacketsThatArriveDuringACommitShareTheNextCommit(t *testing.T) {
 	for _, test := range []struct{ messages, size, commits int }{{200, 1 << 10, 2}, {4, readAheadBytes, 4}} {
 		messages, size, wantCommits := test.messages, test.size, test.commits
