@@ -36,7 +36,11 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	}
 	// Resume.History proves nothing if the queue has moved since the deliveries, or if a node of 0.5.0 was involved.
 	if old == nil && !q.dispatch.Traits().KeepsMessages && slices.ContainsFunc(r.Held, func(s Span) bool { return q.msgs.NeverDelivered(tracker.Span(s)) }) {
-		e.cancelReverted(at, r)
+		if e.log.Leased() {
+			e.cancelReverted(at, r)
+		} else { // a deposed leader lacks the messages of its successor, which is no sign of a revert
+			at.out.Send(Cancelled{Sub: r.Sub, Err: ErrNoQueue})
+		}
 		return
 	}
 	var previous *dispatch.Consumer

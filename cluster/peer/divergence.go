@@ -87,7 +87,7 @@ func (t *Transport) checkHistory(request *raft.AppendEntriesRequest) error {
 }
 
 // checkSnapshotHistory is checkHistory for the last entry of a snapshot. If the snapshot may replace commands that an earlier process has
-// applied, it returns the last of them. Pass that to noteIfDiscarded once the snapshot is installed.
+// applied, it returns one whose loss is worth a report. Pass that to noteIfDiscarded once the snapshot is installed.
 func (t *Transport) checkSnapshotHistory(head *pb.RaftSnapshotHead) (replaced *raft.Log, err error) {
 	r := t.raft.Load()
 	if r == nil || head.Term < r.CurrentTerm() {
@@ -101,16 +101,26 @@ func (t *Transport) checkSnapshotHistory(head *pb.RaftSnapshotHead) (replaced *r
 	if t.divergence.compared.Load() || (t.entries.GetLog(head.LastLogIndex, &e) == nil && e.Term == head.LastLogTerm) {
 		return nil, nil // checkHistory sees the entries that follow the snapshot
 	}
-	for index := t.divergence.opened.index; index > applied.index && t.entries.GetLog(index, &e) == nil; index-- {
-		if !skippedAfter(head.Term, &e) {
+	commands := 0
+	for index := t.divergence.opened.index; index > applied.index && replaced == nil; index-- {
+		if t.entries.GetLog(index, &e) != nil || (commands == 0 && !skippedAfter(head.Term, &e)) {
 			break
 		}
-		if e.Type == raft.LogCommand {
-			return &e, t.all.cfg.Replacing(t.group, head.LastLogIndex)
+		if e.Type != raft.LogCommand || (t.group != 0 && len(e.Data) == emptyBatchBytes) {
+			continue
+		}
+		if commands++; commands > 1 || t.group == 0 { // as in replacesCommitted, a queue group may lose one entry without a report
+			replaced = &e
 		}
 	}
-	return nil, nil
+	if commands == 0 {
+		return nil, nil
+	}
+	return replaced, t.all.cfg.Replacing(t.group, head.LastLogIndex)
 }
+
+// emptyBatchBytes is the size of a queue group's entry without commands. A lineage omits such entries.
+const emptyBatchBytes = 6
 
 // noteIfDiscarded reports a loss unless the history of the installed snapshot has the given command.
 func (t *Transport) noteIfDiscarded(replaced *raft.Log) {

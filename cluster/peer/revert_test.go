@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
@@ -153,7 +154,8 @@ func TestAFollowerRefusesASnapshotOfAnotherHistory(t *testing.T) {
 	}
 }
 
-// The follower has entries 2 to 4 from an earlier process, which may have applied them, and the leader has compacted its log.
+// The follower has entries 2 to 4 from an earlier process, which may have applied them, and then two empty batches.
+// The leader has compacted its log.
 func TestASnapshotThatReplacesEarlierEntriesIsNoticed(t *testing.T) {
 	for _, c := range []struct {
 		name      string
@@ -164,11 +166,15 @@ func TestASnapshotThatReplacesEarlierEntriesIsNoticed(t *testing.T) {
 	}{
 		{"an ordinary leader", false, 2, nil, nil},
 		{"a restarted majority", true, 4, []bool{false}, nil},
+		{"one uncommitted entry", true, 3, []bool{false}, nil},
 		{"a restored majority", true, 2, []bool{false}, []string{"entries_discarded"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				network, found, store := memconn.New(), newDivergences(), diskWith(t, 2, 2, 2)
+				for index := range uint64(2) {
+					must(t, store.StoreLog(&raft.Log{Index: 5 + index, Term: 2, Data: queue.EncodeCommands(), AppendedAt: time.Now().Add(-time.Minute)}))
+				}
 				var began raft.Log
 				must(t, store.GetLog(2, &began))
 				var installed lineage.History
