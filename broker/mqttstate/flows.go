@@ -98,6 +98,9 @@ func (s *Session) LoadFlows(r *queue.FlowRecord) (staleBelow uint64) {
 		staleBelow = s.NextNumber + (r.Epoch-s.Flows.Epoch)*recoveryJump
 	}
 	s.NextNumber = max(s.NextNumber, r.NextNumber, staleBelow)
+	if r.StaleBelow != 0 { // from level 7, s.NextNumber rises at each connection, and so would cover the flows that followed the recovery
+		staleBelow = r.StaleBelow
+	}
 	for _, f := range r.Flows {
 		switch d := (Delivery{f.Queue, f.ID}); f.Kind {
 		case queue.FlowInbound:

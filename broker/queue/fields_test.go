@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/statefields"
 )
 
@@ -33,7 +34,7 @@ func TestSnapshotCarriesEveryField(t *testing.T) {
 		heldState(t), uniqueJobsState(t)} {
 		check(s)
 	}
-	for _, build := range []func(*siteGroup){rareQueueState, rareStreamState, rareMQTTState, copiedStream} {
+	for _, build := range []func(*siteGroup){rareQueueState, rareStreamState, rareMQTTState, recoveredFlows, copiedStream} {
 		g := newTestPair(t, Settings{Stream: true}, Settings{}, Settings{}).source
 		build(g)
 		check(g.state)
@@ -143,4 +144,8 @@ func rareMQTTState(g *siteGroup) {
 		Changes: []RetainedChange{{Action: RetainedPut, VHost: "/", Topic: "t", Size: 1}}}
 	g.commit(put.Encode([]Message{{TTL: NoTTL}}))
 	g.do(LoseRetained{Refs: []Ref{{Index: g.index()}}})
+}
+
+func recoveredFlows(g *siteGroup) {
+	g.do(Level{Level: level.Seventh}, ChangeFlows{Epoch: 1, Changes: FlowChanges{{Action: FlowResume, Session: statefields.Filled[FlowSession]()}}})
 }

@@ -70,7 +70,7 @@ func (s *State) changeFlows(m moment, c ChangeFlows) Result {
 		case FlowUnclaim:
 			results[i] = s.claims.Unclaim(change)
 		default:
-			results[i] = s.flows.Apply(change, c.Epoch)
+			results[i] = s.flows.Apply(change, c.Epoch, s.level >= level.Seventh)
 		}
 	}
 	return Result{Status: Applied, Flows: results}

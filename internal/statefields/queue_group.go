@@ -181,6 +181,7 @@ var queueGroup = declarations{
 		stored("flows data").copiedAs("mqttstate.Session.Inbound mqttstate.Session.Released mqttstate.Session.Pinned mqttstate.Session.Replay"),
 		stored("nextNumber").copiedAs("mqttstate.Session.NextNumber"),
 		stored("epoch updates").notIn(Backup|Standby, "they order the updates of a connection to this cluster"),
+		stored("staleBelow").notIn(Backup|Standby, "a backup treats all handshakes as possibly finished, and a standby omits the stale ones"),
 		derived("dataBytes"),
 	},
 	"flow.FlowSession": {stored("Producer Generation VHost ClientID")},

@@ -235,6 +235,30 @@ func TestQoS2SequenceNumbersAreNotReusedAfterAForcedRecovery(t *testing.T) {
 	})
 }
 
+func TestOnlyHandshakesFromBeforeAForcedRecoveryAreStale(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		flows := r.withFlows(level.Seventh)
+		flows.state.Apply(queue.Entry{Commands: []queue.Command{queue.Level{Level: level.Seventh}}})
+		var numbers []uint64
+		r.bindQueue("t")
+		r.OnPublish = func(_ context.Context, m *queue.Message) error {
+			numbers = append(numbers, m.Stamp.Number)
+			return nil
+		}
+		c := r.connect(v5, mc.Persistent("c"))
+		for range 3 { // always without DUP
+			c.send(mc.Publish(1, "t", "a", 2)).expect("PUBREC #1")
+			c.drop()
+			flows.locked(func() { flows.state, flows.epoch = must(queue.RestoreState(flows.state.AppendSnapshot(nil))), 1 })
+			time.Sleep(time.Second)
+			c = r.open(v5, mc.Persistent("c"), "CONNACK present")
+		}
+		if len(numbers) != 3 || numbers[1] <= numbers[0] || numbers[2] != numbers[1] {
+			t.Errorf("the numbers are %v; want a new one after the recovery, and the same one after the next reconnect", numbers)
+		}
+	})
+}
+
 // The receiving queue is in another group, and remembers the stamps of the abandoned history.
 func TestQoS2NumbersAreNotReusedAfterTheirGroupGoesBack(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {

@@ -105,12 +105,26 @@ func readSession(r *varint.Reader) FlowSession {
 	return FlowSession{Producer: readProducerID(r), Generation: r.Uvarint(), VHost: string(r.Bytes()), ClientID: string(r.Bytes())}
 }
 
+// hasStaleBelow is set in an encoded record's epoch if StaleBelow follows NextNumber.
+const hasStaleBelow = 1 << 62
+
 func (v *Record) append(dst []byte) []byte {
-	return varint.AppendList(varint.AppendUvarints(v.FlowSession.append(dst), v.Epoch, v.NextNumber), v.Flows, (*Flow).append)
+	if v.StaleBelow == 0 {
+		dst = varint.AppendUvarints(v.FlowSession.append(dst), v.Epoch, v.NextNumber)
+	} else {
+		dst = varint.AppendUvarints(v.FlowSession.append(dst), v.Epoch|hasStaleBelow, v.NextNumber, v.StaleBelow)
+	}
+	return varint.AppendList(dst, v.Flows, (*Flow).append)
 }
 
 func readRecord(r *varint.Reader) Record {
-	v := Record{FlowSession: readSession(r), Epoch: r.Uvarint(), NextNumber: r.Uvarint(), Flows: varint.ReadList(r, keyBytes, readFlow)}
+	v := Record{FlowSession: readSession(r), Epoch: r.Uvarint(), NextNumber: r.Uvarint()}
+	if v.Epoch&hasStaleBelow != 0 {
+		if v.Epoch, v.StaleBelow = v.Epoch&^hasStaleBelow, r.Uvarint(); v.StaleBelow == 0 {
+			r.Fail()
+		}
+	}
+	v.Flows = varint.ReadList(r, keyBytes, readFlow)
 	for i := 1; i < len(v.Flows); i++ {
 		if compare(v.Flows[i-1], v.Flows[i]) >= 0 {
 			r.Fail()
@@ -150,7 +164,7 @@ func (t *Records) Restore(r *varint.Reader) {
 			r.Fail()
 			return
 		}
-		restored := &record{FlowSession: v.FlowSession, epoch: v.Epoch, nextNumber: v.NextNumber, updates: r.Uvarint()}
+		restored := &record{FlowSession: v.FlowSession, epoch: v.Epoch, nextNumber: v.NextNumber, staleBelow: v.StaleBelow, updates: r.Uvarint()}
 		restored.add(v.Flows)
 		t.put(restored)
 		t.bytes += restored.memory()

@@ -56,6 +56,8 @@ type Record struct {
 	Epoch      uint64 // the group's recovery epoch when the connection took ownership of the record
 	NextNumber uint64 // higher than every publish number that an Update has added
 	Flows      []Flow // sorted
+	// StaleBelow is the NextNumber that the record had when it was first resumed in Epoch. It is 0 if no such resume happened from level 7.
+	StaleBelow uint64
 }
 
 // Action selects what a Change does.

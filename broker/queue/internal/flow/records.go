@@ -26,6 +26,7 @@ type record struct {
 	epoch      uint64
 	updates    uint64 // the Number of the connection's last Update
 	nextNumber uint64
+	staleBelow uint64
 	flows      map[FlowKey]uint64 // nil when empty
 	data       map[FlowKey]string // the Data of each Replay
 	dataBytes  int
@@ -55,9 +56,10 @@ func (t *Records) from(first ident.ProducerID) iter.Seq[*record] {
 	}
 }
 
-// Apply applies any change other than ClaimMessage and UnclaimMessage.
-func (t *Records) Apply(c *Change, epoch uint64) Result {
+// Apply applies any change other than ClaimMessage and UnclaimMessage. marksStale says whether the group's level has Record.StaleBelow.
+func (t *Records) Apply(c *Change, epoch uint64, marksStale bool) Result {
 	r := t.find(c.Session.Producer)
+	recovered := epoch > 0 && (r == nil || r.epoch != epoch)
 	t.bytes -= r.memory()
 	defer func() { t.bytes += r.memory() }()
 	owned := r != nil && r.Generation == c.Session.Generation && r.epoch == epoch
@@ -83,6 +85,9 @@ func (t *Records) Apply(c *Change, epoch uint64) Result {
 		r = &record{FlowSession: c.Session, epoch: epoch}
 		r.add(c.Add)
 		t.put(r)
+	}
+	if marksStale && recovered && c.Action == Resume {
+		r.staleBelow = max(r.nextNumber, 1)
 	}
 	return Result{Status: Applied, Record: new(r.export())}
 }
@@ -147,7 +152,7 @@ func (r *record) memory() int64 {
 }
 
 func (r *record) export() Record {
-	exported := Record{FlowSession: r.FlowSession, Epoch: r.epoch, NextNumber: r.nextNumber}
+	exported := Record{FlowSession: r.FlowSession, Epoch: r.epoch, NextNumber: r.nextNumber, StaleBelow: r.staleBelow}
 	for key, value := range r.flows {
 		exported.Flows = append(exported.Flows, Flow{key, value, r.data[key]})
 	}

@@ -149,6 +149,9 @@ func (v *sessionView) encode(s *mqttstate.Session) []byte {
 		record := queue.FlowRecord{Epoch: v.epochs[group]}
 		if stored := v.flows[flowKey{group, s.Producer}]; stored != nil {
 			record.Flows = stored.Flows
+			if stored.Epoch == record.Epoch { // otherwise all its flows precede the latest recovery
+				record.StaleBelow = stored.StaleBelow
+			}
 		}
 		staleBelow := s.LoadFlows(&record)
 		s.Inbound = slices.DeleteFunc(s.Inbound, func(in mqttstate.Inbound) bool { return in.Number < staleBelow })
