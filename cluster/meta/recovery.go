@@ -350,7 +350,7 @@ func (gr *groupRecovery) neededForSegments(ctx context.Context, groups []GroupIn
 // ErrNotAlone is returned by StandAlone when the cluster still has a majority.
 var ErrNotAlone = errors.New("force recovery is not needed because a majority of the cluster's nodes is reachable")
 
-// leaderlessWait is the time without a leader after which StandAlone is allowed. It is longer than an election takes.
+// leaderlessWait is the time after which a group counts as unable to elect a leader. It is longer than an election takes.
 const leaderlessWait = 5 * time.Second
 
 // StandAlone turns this node into a single-node cluster at its next start. Data stored only on the other nodes is lost.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/topology"
@@ -130,6 +131,9 @@ func (nr *nodeRemover) forgetServers(ctx context.Context, servers []Node, alive 
 			return fmt.Errorf("%s: %w: groups %v", name, ErrNeeded, groups)
 		}
 		if !force {
+			if groups := nr.leaderless(ctx, n.ID); len(groups) > 0 {
+				return fmt.Errorf("%s: %w: groups %v have no leader, so their other replicas may be corrupt", name, ErrNeeded, groups)
+			}
 			if groups := nr.recovery.neededForSegments(ctx, nr.local.Groups(), n.ID, alive); len(groups) > 0 {
 				return fmt.Errorf("%s: %w: groups %v lack stream segment files that only this node may have", name, ErrNeeded, groups)
 			}
@@ -139,6 +143,37 @@ func (nr *nodeRemover) forgetServers(ctx context.Context, servers []Node, alive 
 		}
 	}
 	return nil
+}
+
+// leaderless returns the groups that can have messages on a stopped server, and elect no leader without it.
+func (nr *nodeRemover) leaderless(ctx context.Context, id string) (ids []uint64) {
+	var groups []GroupInfo
+	nr.fsm.view(func(s *state) {
+		v := view{queues: make(map[uint64]int), retained: s.mqtt.RetainedGroup()}
+		for _, g := range hosted(s.sortedGroups(), id) {
+			if v.queues[g.ID] = s.topology.CountIn(g.ID); v.stores(g) {
+				groups = append(groups, g)
+			}
+		}
+	})
+	led := make([]bool, len(groups))
+	var asking sync.WaitGroup
+	for i, g := range groups {
+		asking.Go(func() {
+			for began := time.Now(); ; { // the server may only just have stopped
+				if led[i] = nr.recovery.hasLeader(ctx, g); led[i] || time.Since(began) >= leaderlessWait || !wait.Sleep(ctx, pollInterval) {
+					return
+				}
+			}
+		})
+	}
+	asking.Wait()
+	for i, g := range groups {
+		if !led[i] {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
 }
 
 func (nr *nodeRemover) forget(ctx context.Context, id string) error {

@@ -187,3 +187,47 @@ func TestGivingUpReplacedDirectoriesIsSafeToRepeat(t *testing.T) {
 		}
 	})
 }
+
+// The other replicas may be corrupt, although their nodes run.
+func TestGivingUpADirectoryNeedsForceWhileAGroupHasNoLeader(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		nodes := c.addAll(noReplicas, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		m := nodes[0].running()
+		nodes[0].groupOfSize(t, 3, "q")
+		nodes[2].stop()
+		c.addAll(noReplicas, "c")
+		time.Sleep(time.Minute)
+		if _, err := m.ForgetReplaced(t.Context(), "c", false); !errors.Is(err, ErrNeeded) {
+			t.Errorf("ForgetReplaced: %v, want ErrNeeded", err)
+		}
+		if err := m.Forget(t.Context(), "c", false); !errors.Is(err, ErrNeeded) {
+			t.Errorf("Forget: %v, want ErrNeeded", err)
+		}
+		if removed, err := m.ForgetReplaced(t.Context(), "c", true); removed != 1 || err != nil {
+			t.Errorf("with force, %d directories were removed, %v; want 1", removed, err)
+		}
+	})
+}
+
+func TestForgetWaitsForAnElection(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		var led atomic.Bool
+		nodes := c.addAll(func(cfg *Config) {
+			cfg.Replica = func(context.Context, string, uint64) (peer.Replica, error) {
+				if led.Load() {
+					return peer.Replica{State: "leader"}, nil
+				}
+				return peer.Replica{State: "candidate"}, nil
+			}
+		}, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		nodes[0].groupOfSize(t, 3, "q")
+		nodes[2].stop()
+		time.Sleep(time.Minute)
+		time.AfterFunc(2*time.Second, func() { led.Store(true) })
+		must(t, nodes[0].running().Forget(t.Context(), "c", false))
+	})
+}
