@@ -119,7 +119,7 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		if at.State == atTime && !c.fixedStart {
 			at.Seen = c.now().UnixMilli()
 		}
-		*at = position{Source: at.Source, State: atOffset, Stream: c.origin.Stream, Next: c.origin.Offset, Seen: at.Seen}
+		*at = position{Source: at.Source, State: atOffset, Stream: c.origin.Stream, Next: c.origin.Offset, Seen: at.Seen, SeenByPeer: at.SeenByPeer}
 		return c, nil
 	default:
 		return c, nil

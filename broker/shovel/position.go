@@ -19,8 +19,10 @@ const (
 	streamOffset = "x-stream-offset"
 	// sinceMargin widens a request such as "the last 30s" of a stream, so that no messages are missed while the request is in transit.
 	sinceMargin = 5 * time.Second
-	// seenMargin allows for differences between the clocks of a cluster's nodes.
+	// seenMargin allows for differences in cluster time between the nodes of a Warren cluster.
 	seenMargin = time.Second
+	// skewMargin replaces seenMargin for clocks that Warren does not synchronize: those of RabbitMQ's nodes, and of a standby pair's clusters.
+	skewMargin = 30 * time.Second
 )
 
 // The values of position.State. They are persisted in checkpoints.
@@ -44,6 +46,8 @@ type position struct {
 	Protocol string `json:"protocol,omitempty"`
 	// Seen is a time by which the stream had all messages before Next, in Unix milliseconds of the shovel's cluster time; 0: unknown.
 	Seen int64 `json:"seen,omitempty"`
+	// SeenByPeer means that Seen is a time of the other cluster of a standby pair.
+	SeenByPeer bool `json:"seen_by_peer,omitempty"`
 }
 
 // rewound returns a position at the start of the source stream, without the saved stream identity.
@@ -53,9 +57,13 @@ func (p position) rewound() position { return position{Source: p.Source, State: 
 // that starts from an earlier copy of its disks keeps its identity, and uses its offsets again.
 func (p position) rereads() bool { return p.Digest != 0 }
 
-// afterSeen returns an x-stream-offset that selects only messages that were appended after Seen.
-func (p position) afterSeen(now time.Time) string {
-	if age := (now.Sub(time.UnixMilli(p.Seen)) - seenMargin) / time.Second; p.Seen != 0 && age > 0 {
+// afterSeen returns an x-stream-offset that selects only messages that were appended after Seen, unless the clocks differ by more than
+// the margin.
+func (p position) afterSeen(now time.Time, margin time.Duration) string {
+	if p.SeenByPeer {
+		margin = skewMargin
+	}
+	if age := (now.Sub(time.UnixMilli(p.Seen)) - margin) / time.Second; p.Seen != 0 && age > 0 {
 		return fmt.Sprintf("%ds", int64(age))
 	}
 	return "next"

@@ -23,7 +23,7 @@ func (c *cursor) probe(ctx context.Context) error {
 	if at.Next == 0 || (at.Seen == 0 && at.Digest == 0) {
 		return nil
 	}
-	newer, err := c.subscribe(ctx, probeStart{at.afterSeen(c.now())}, 1, false)
+	newer, err := c.subscribe(ctx, probeStart{at.afterSeen(c.now(), seenMargin)}, 1, false)
 	if amqpclient.IsNotAStream(err) {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (c *cursor) probeByReading(ctx context.Context, at position) (reverted bool
 			return true, err
 		}
 	}
-	start := at.afterSeen(c.now())
+	start := at.afterSeen(c.now(), skewMargin)
 	if start == "next" { // the stream has reached the position, so its next message cannot be below it
 		return false, nil
 	}

@@ -2,6 +2,7 @@ package shovel
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -164,4 +165,46 @@ func TestTheCountOfAShovelStartsOverWithItsStream(t *testing.T) {
 	if p, err = loadProgress(t.Context(), a); err != nil || p.remaining != 9 {
 		t.Errorf("got %+v, %v; want the whole count", p, err)
 	}
+}
+
+func TestClockSkewWithinRabbitMQRepeatsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := revertingSource{silent: true, at: position{Source: "s", State: atOffset}}
+		s.write(0, "abc")
+		s.appended[2] = time.Now().Add(20 * time.Second) // the clock of the stream's writer is ahead
+		s.forward(t)
+		time.Sleep(time.Hour)
+		s.write(3, "d")
+		if got := s.forward(t); got != "d" || s.reports > 0 {
+			t.Errorf("forwarded %q with %d reports, want only the new message", got, s.reports)
+		}
+	})
+}
+
+func TestAStandbyWhoseClockIsAheadRepeatsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s revertingSource
+		s.forward(t)
+		s.write(0, "abc")
+		s.forward(t)
+		s.at.Seen -= 20_000 // the primary's clock is behind
+		stored, err := json.Marshal(checkpoint{Position: s.at})
+		if err != nil {
+			t.Fatal(err)
+		}
+		copied := ShiftCheckpoint(stored, "primary", "standby", 1)
+		if back := ShiftCheckpoint(copied, "standby", "primary", -1); string(back) != string(stored) {
+			t.Errorf("%s came back as %s", stored, back)
+		}
+		var c checkpoint
+		if err := json.Unmarshal(copied, &c); err != nil {
+			t.Fatal(err)
+		}
+		s.at = c.Position
+		time.Sleep(time.Hour)
+		s.write(3, "d")
+		if got := s.forward(t); got != "d" || s.reports > 0 {
+			t.Errorf("forwarded %q with %d reports, want only the new message", got, s.reports)
+		}
+	})
 }
