@@ -45,6 +45,8 @@ type exchangeLink struct {
 	unmarked  bool // bindings have changed since the marker was declared
 	bindings  bindingCopier
 	unchecked []*upstreamBinding // bindings still to check in this round
+
+	markerRefused bool // the upstream has refused a marker in this attempt
 }
 
 func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handle) error {

@@ -17,10 +17,15 @@ import (
 // and is auto-delete, so it needs no cleanup.
 const markerPrefix = "federation: marker "
 
+// wantsMarker reports whether the link may declare a marker. Releases before level 7 cannot read a checkpoint that has one.
+func (x *exchangeLink) wantsMarker() (supported bool) {
+	x.view(func(t *topology.Topology) { supported = t.Level() >= level.Seventh })
+	return supported && !x.markerRefused
+}
+
 // newMarker declares a marker, and returns the random part of its name. The result is empty if the link must work without a marker.
 func (x *exchangeLink) newMarker(ctx context.Context) (string, error) {
-	var supported bool // earlier releases cannot read a checkpoint with a marker
-	if x.view(func(t *topology.Topology) { supported = t.Level() >= level.Seventh }); !supported {
+	if !x.wantsMarker() {
 		return "", nil
 	}
 	marker := rand.Text()
@@ -39,6 +44,7 @@ func (x *exchangeLink) newMarker(ctx context.Context) (string, error) {
 	if !amqpclient.HasCode(err, wire.AccessRefused) && !amqpclient.HasCode(err, wire.PreconditionFailed) {
 		return "", fmt.Errorf("cannot declare upstream exchange %q: %w", name, err)
 	}
+	x.markerRefused = true
 	x.handle.Logger().Warn("the upstream refuses the link's marker exchange, so a restore of the upstream can go unreported", "error", err)
 	return "", nil
 }
@@ -50,13 +56,14 @@ func (x *exchangeLink) deleteMarker(ctx context.Context, marker string) error {
 	return nil
 }
 
-// renewMarker replaces the marker if the link has changed bindings since it was declared.
+// renewMarker replaces the marker if the link has changed bindings since it was declared. A link that connected below level 7 gets its
+// first marker here.
 func (x *exchangeLink) renewMarker(ctx context.Context) error {
 	old := x.marker
-	if old == "" || !x.unmarked {
+	if (old != "" && !x.unmarked) || !x.wantsMarker() {
 		return nil
 	}
-	if err := x.mark(ctx); err != nil {
+	if err := x.mark(ctx); err != nil || old == "" {
 		return err
 	}
 	return x.deleteMarker(ctx, old)
@@ -74,8 +81,8 @@ func (x *exchangeLink) mark(ctx context.Context) (err error) {
 func (x *exchangeLink) noteRevert() {
 	x.reverts.Note(revert.Event{
 		Cause: "federation_went_back", VHost: x.link.VHost,
-		What: fmt.Sprintf("the upstream of the federated exchange %q in vhost %q had the bindings of another moment than this cluster "+
-			"had recorded, so the link copies them again", x.link.Name, x.link.VHost),
+		What: fmt.Sprintf("the upstream of the federated exchange %q in vhost %q had older or newer bindings than this cluster "+
+			"recorded, so the link copies them again", x.link.Name, x.link.VHost),
 		Loss: "messages that were published upstream while a binding was missing there",
 	})
 }

@@ -3,6 +3,7 @@ package federation
 import (
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -84,6 +85,32 @@ func TestALinkRunsWithoutAMarker(t *testing.T) {
 			f.wantMarkers(0)
 			if err := f.stop(worker.ErrShutdown); err != nil || f.handle.State() != worker.Running || string(f.checkpoint) != "B" {
 				t.Errorf("%s: the link was %s with the checkpoint %q, and ended with %v", name, f.handle.State(), f.checkpoint, err)
+			}
+		})
+	}
+}
+
+func TestARunningLinkGetsAMarkerAtLevel7(t *testing.T) {
+	for _, refused := range []bool{false, true} {
+		withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
+			var attempts atomic.Int32
+			f.up.intercept = func(m wire.Method) error {
+				if b, binds := m.(*wire.ExchangeBind); binds && strings.HasPrefix(b.Source, markerPrefix) {
+					if attempts.Add(1); refused {
+						return topology.ErrPreconditionFailed
+					}
+				}
+				return nil
+			}
+			f.down.SetLevel(level.Sixth)
+			f.start()
+			time.Sleep(checkInterval + time.Second)
+			f.wantMarkers(0)
+			f.down.view(func(*topology.Topology) { f.down.SetLevel(level.Seventh) })
+			time.Sleep(3 * checkInterval)
+			err := f.stop(worker.ErrShutdown)
+			if marked := string(f.checkpoint) != "B"; err != nil || attempts.Load() != 1 || marked == refused {
+				t.Errorf("refused=%t: %d attempts, the checkpoint %q and the error %v; want 1 attempt", refused, attempts.Load(), f.checkpoint, err)
 			}
 		})
 	}
