@@ -26,6 +26,7 @@ type RaftBeat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	RecoveryStamp uint64                 `protobuf:"varint,3,opt,name=recovery_stamp,json=recoveryStamp,proto3" json:"recovery_stamp,omitempty"` // the stamp of the leader's recovery epoch; 0 if it has none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -70,6 +71,13 @@ func (x *RaftBeat) GetGroup() uint64 {
 func (x *RaftBeat) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
+	}
+	return 0
+}
+
+func (x *RaftBeat) GetRecoveryStamp() uint64 {
+	if x != nil {
+		return x.RecoveryStamp
 	}
 	return 0
 }
@@ -1494,10 +1502,11 @@ var File_raft_proto protoreflect.FileDescriptor
 const file_raft_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"raft.proto\x12\twarren.v1\"4\n" +
+	"raft.proto\x12\twarren.v1\"[\n" +
 	"\bRaftBeat\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"f\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12%\n" +
+	"\x0erecovery_stamp\x18\x03 \x01(\x04R\rrecoveryStamp\"f\n" +
 	"\tRaftBeats\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\x05beats\x18\x02 \x03(\v2\x13.warren.v1.RaftBeatR\x05beats\x12\x16\n" +

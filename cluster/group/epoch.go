@@ -99,6 +99,10 @@ func (h *Host) admit(id uint64, stable raft.StableStore) (epoch RecoveryEpoch, b
 // enterEpoch records a replica's recovery epoch. The replica then stops voting for candidates from earlier epochs.
 func (h *Host) enterEpoch(stable raft.StableStore, epoch RecoveryEpoch) error {
 	number, err := storedNumber(stable, keyEpoch)
+	stamp, errStamp := storedNumber(stable, keyEpochStamp)
+	if err = errors.Join(err, errStamp); err == nil && stamp != 0 { // a crash must not leave the new number with the old stamp, which peers refuse
+		err = stable.SetUint64(keyEpochStamp, 0)
+	}
 	if err == nil && number != epoch.Number { // within one number, the term must not go back
 		if err = stable.SetUint64(keyTerm, peer.FirstTerm(epoch.Number)); err == nil {
 			err = stable.SetUint64(keyEpoch, epoch.Number)

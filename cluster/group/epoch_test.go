@@ -133,6 +133,54 @@ func TestARecoveryEpochOfAnAbandonedHistoryIsStale(t *testing.T) {
 	}
 }
 
+// Two replicas return from an abandoned recovery with the current epoch's number, and elect a leader before their nodes have the current
+// metadata. Their configuration lists the current recovery source.
+func TestALeaderOfAnAbandonedRecoveryCannotDeposeTheCurrentOne(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		ps, l := w.startWithQueue()
+		mustPropose(t, l, numbered(1))
+		awaitEqual(t, ps)
+		a, b, c := ps[0].id, ps[1].id, ps[2].id
+		for _, p := range ps {
+			p.kill()
+		}
+		startIn := func(epoch RecoveryEpoch, id string) *process {
+			p := w.start(id, three...)
+			w.live(epoch, p)
+			must(t, p.host.Ensure(theGroup, three))
+			return p
+		}
+		abandoned := RecoveryEpoch{Number: 1, Heir: b, Stamp: 100}
+		old := []*process{startIn(abandoned, b), startIn(abandoned, c)}
+		awaitLeading(t, old[:1])
+		old[0].group = old[0].reopened()
+		reconcile(t, old, b, c)
+		// Node a is a voter there, but its disk has gone back to before it entered that epoch.
+		must(t, awaitLeading(t, old).group.raft.AddVoter(raft.ServerID(a), raft.ServerAddress(a), 0, 0).Error())
+		mustPropose(t, awaitLeading(t, old), numbered(7))
+		for _, p := range old {
+			p.kill()
+		}
+
+		source := startIn(RecoveryEpoch{Number: 1, Heir: a, Stamp: 200}, a)
+		awaitLeading(t, []*process{source})
+		source.group = source.reopened()
+		mustPropose(t, source, numbered(2))
+		term := source.group.raft.CurrentTerm()
+
+		time.Sleep(time.Minute)
+		awaitLeading(t, []*process{startIn(abandoned, b), startIn(abandoned, c)})
+		time.Sleep(time.Minute)
+		if r := source.group.raft; r.State() != raft.Leader || r.CurrentTerm() != term {
+			t.Fatalf("the leader of term %d is now %v in term %d", term, r.State(), r.CurrentTerm())
+		}
+		if got := bodies(t, source); !slices.Equal(got, []uint64{1, 2}) {
+			t.Errorf("the messages are %v", got)
+		}
+	})
+}
+
 // A forced recovery starts while a corrupt replica is waiting for a leader. The corrupt replica is discarded, unless it is the recovery
 // source.
 func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {

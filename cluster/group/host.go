@@ -507,6 +507,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		return nil, err
 	}
 	g.transport.Live(epoch.Number)
+	g.transport.SetRecoveryStamp(epoch.Stamp)
 	g.transport.Carry(&snapshotPayload{group: g})
 	g.transport.OnExpel(g.removeReplica)
 	g.transport.OnStepDown(g.stepDown)

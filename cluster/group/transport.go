@@ -22,6 +22,7 @@ type transportParts interface {
 	placeholderTransport
 	turnTransport
 	commitLearner
+	stampedTransport
 }
 
 // A node's Transport embeds a peer.Transport, and adds only LastIndex.
@@ -39,6 +40,7 @@ type (
 	commitLearner interface {
 		LearnCommit(ctx context.Context, term, index uint64) error
 	}
+	stampedTransport interface{ SetRecoveryStamp(stamp uint64) }
 )
 
 func adaptTransport(t Transport) completeTransport {
@@ -49,6 +51,7 @@ func adaptTransport(t Transport) completeTransport {
 	return &adaptedTransport{
 		t, optional.Or[raft.WithClose](t, none), optional.Or[raft.WithPreVote](t, none), optional.Or[countingTransport](t, none),
 		optional.Or[placeholderTransport](t, none), optional.Or[turnTransport](t, none), optional.Or[commitLearner](t, none),
+		optional.Or[stampedTransport](t, none),
 	}
 }
 
@@ -60,12 +63,14 @@ type adaptedTransport struct {
 	placeholderTransport
 	turnTransport
 	commitLearner
+	stampedTransport
 }
 
 type transportDefaults struct{}
 
 func (transportDefaults) Close() error                                      { return nil }
 func (transportDefaults) CountReceived(int)                                 {}
+func (transportDefaults) SetRecoveryStamp(uint64)                           {}
 func (transportDefaults) WithPlaceholders(l peer.MeasuredLog) raft.LogStore { return l }
 func (transportDefaults) AwaitPayloadTurn(string) (func(), error)           { return func() {}, nil }
 func (transportDefaults) LearnCommit(context.Context, uint64, uint64) error { return nil }

@@ -122,7 +122,7 @@ func (t *Transport) openAppend(id raft.ServerID) (appendStream, context.CancelFu
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithCancel(t.ctx)
+	ctx, cancel := context.WithCancel(t.withRecoveryStamp(t.ctx))
 	stream, err := client.Append(metadata.AppendToOutgoingContext(ctx, keyGroup, strconv.FormatUint(t.group, 10)))
 	if err != nil {
 		cancel()
@@ -198,7 +198,7 @@ func (ts *Transports) Append(stream pb.Raft_AppendServer) error {
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the append stream has an invalid group ID %q", name[0])
 	}
-	t, err := ts.find(group)
+	t, err := ts.findForCaller(ctx, group)
 	if err != nil {
 		return err
 	}

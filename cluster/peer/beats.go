@@ -33,7 +33,7 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 	}
 	heard := make(chan outcome, 1)
 	b := &beat{done: func(a *pb.RaftBeatAnswer, err error) { heard <- outcome{a, err} }}
-	b.wire.Group, b.wire.Term = t.group, r.Term
+	b.wire.Group, b.wire.Term, b.wire.RecoveryStamp = t.group, r.Term, t.recoveryStamp.Load()
 	if err := c.link.add(b); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 // Checking the term before calling that handler would not help, because the loop can start an election right after the check.
 func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer {
 	r := t.raft.Load()
-	if r == nil || t.checkRecoveryEpoch(b.Term) != nil {
+	if r == nil || t.checkRecoveryEpoch(b.Term) != nil || t.isOtherRecovery(b.RecoveryStamp) {
 		return &pb.RaftBeatAnswer{}
 	}
 	if term := r.CurrentTerm(); b.Term < term {

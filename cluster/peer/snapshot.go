@@ -74,7 +74,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	}
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
-	stream, err := client.InstallSnapshot(ctx)
+	stream, err := client.InstallSnapshot(t.withRecoveryStamp(ctx))
 	if err != nil {
 		return fmt.Errorf("send snapshot to %s: %w", id, err)
 	}
@@ -250,7 +250,7 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	if err := checkConfiguration(head.Configuration); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
-	t, err := ts.find(head.Group)
+	t, err := ts.findForCaller(stream.Context(), head.Group)
 	if err != nil {
 		return err
 	}

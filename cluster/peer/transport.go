@@ -32,6 +32,7 @@ type Transport struct {
 	followed      atomic.Pointer[string]    // the leader that last contacted this replica
 	ineligible    atomic.Bool               // if set, this node refuses leadership transfers
 	recoveryEpoch atomic.Uint64             // recovery epoch of the local replica; see Transport.Live
+	recoveryStamp atomic.Uint64             // see Transport.SetRecoveryStamp
 	lease         lease
 	progress      progress
 	pipelines     pipelines
@@ -187,7 +188,7 @@ func (t *Transport) vote(id raft.ServerID, r *pb.RaftVoteRequest) (*pb.RaftVoteA
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.all.cfg.CallTimeout)
 	defer cancel()
-	return client.Vote(ctx, r)
+	return client.Vote(t.withRecoveryStamp(ctx), r)
 }
 
 // TimeoutNow transfers the leadership to a peer. The peer may start an election at any moment after the request
@@ -200,7 +201,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.T
 	undo := t.lease.revoke(4 * t.all.cfg.Lease)
 	ctx, cancel := context.WithTimeout(t.ctx, t.all.cfg.CallTimeout)
 	defer cancel()
-	if _, err := client.TimeoutNow(ctx, &pb.RaftTimeoutNowRequest{Group: t.group}); err != nil {
+	if _, err := client.TimeoutNow(t.withRecoveryStamp(ctx), &pb.RaftTimeoutNowRequest{Group: t.group}); err != nil {
 		if status.Code(err) == codes.FailedPrecondition {
 			undo()
 		}
@@ -213,7 +214,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.T
 // Vote serves vote and pre-vote requests. After a restart, it delays votes for one lease length, because a leader's lease may still rely on
 // an acknowledgement from this node's previous process.
 func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.RaftVoteAnswer, error) {
-	t, err := ts.find(r.Group)
+	t, err := ts.findForCaller(ctx, r.Group)
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +268,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 // TimeoutNow handles a leader's request to transfer leadership to this node. In every release, FailedPrecondition means that Raft has not
 // seen the request. The leader's lease relies on that.
 func (ts *Transports) TimeoutNow(ctx context.Context, r *pb.RaftTimeoutNowRequest) (*pb.RaftTimeoutNowAnswer, error) {
-	t, err := ts.find(r.Group)
+	t, err := ts.findForCaller(ctx, r.Group)
 	if err != nil {
 		return nil, err
 	}
