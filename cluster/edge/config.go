@@ -85,7 +85,9 @@ type Config struct {
 	// PublishTimeout limits the wait for the leader's response to a publish. The timeout applies only if the publisher can be notified of
 	// the failure. The default is 30 s, and a negative value disables the timeout.
 	PublishTimeout time.Duration
-	Logger         *slog.Logger
+	// OnLoss, if set, is called when a group turns out to lack messages that it had confirmed to this edge.
+	OnLoss func(group uint64)
+	Logger *slog.Logger
 }
 
 func (c Config) withDefaults() Config {

@@ -397,6 +397,9 @@ func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 		return
 	}
 	s.e.logger.Warn("queue group lost confirmed messages in a forced recovery or on restored disks; publishing continues", "group", s.target.Group, "first_unconfirmed_batch", seq)
+	if report := s.e.cfg.OnLoss; report != nil {
+		go report(s.target.Group) // it may wait for locks that precede s.mu
+	}
 	s.id.Incarnation += mix
 	s.seq, s.link = 0, nil // restart the numbering; clearing s.link makes handleResponse ignore responses with the old numbers
 	for _, list := range [][]*flight{s.flights, s.sealed} {

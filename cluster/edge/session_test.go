@@ -197,6 +197,8 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		e := newEdge(t, l)
+		var losses atomic.Int64
+		e.cfg.OnLoss = func(uint64) { losses.Add(1) }
 		confirms := &tally{seen: make(map[uint64]int)}
 		tag := uint64(0)
 		for epoch := range 3 {
@@ -222,6 +224,9 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 					t.Fatalf("epoch %d: %d of %d messages are confirmed, the queue has %+v", epoch, confirms.count(), tag, q)
 				}
 			})
+			if losses.Load() != int64(epoch) {
+				t.Errorf("epoch %d: %d losses were reported", epoch, losses.Load())
+			}
 		}
 	})
 }

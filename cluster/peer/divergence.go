@@ -178,7 +178,11 @@ func (t *Transport) replacesCommitted(request *raft.AppendEntriesRequest) uint64
 		return 0
 	}
 	if first.Index < last.Index || t.group == 0 { // a crash often leaves a queue group with one entry that was never committed
-		t.noteDiscarded(fmt.Sprintf("entries %d to %d", first.Index, last.Index), first.AppendedAt.UTC().Format(time.RFC3339))
+		entries := fmt.Sprintf("entries %d to %d", first.Index, last.Index)
+		if first.Index == last.Index {
+			entries = fmt.Sprint("entry ", last.Index)
+		}
+		t.noteDiscarded(entries, first.AppendedAt.UTC().Format(time.RFC3339))
 	}
 	return replacing.Index
 }

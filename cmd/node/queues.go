@@ -167,6 +167,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		CannotSend: b.view.CannotSendTo,
 		AnyGroup:   b.view.AnyLedGroup,
 		Caller:     adapt.Caller,
+		OnLoss:     b.onLostPublishes,
 		Match:      management.MatchMessages,
 		Streams: edge.StreamConfig{
 			Level: b.cluster.Meta.Level, Replica: b.streamReplica, Name: b.view.QueueName, Clock: b.clock.Now, Filters: &b.stats.Filters.Streams,

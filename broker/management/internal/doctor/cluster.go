@@ -138,7 +138,7 @@ func (c *Cluster) explainMissingDirectory(f *Finding, p *health.Problem) {
 	if queues := c.WaitingQueues[p.Node]; len(queues) > 0 {
 		f.Evidence = append(f.Evidence, "Their queues include "+list(queues)+".")
 	}
-	giveUp := "warrenctl recover_queues --force"
+	giveUp := "warrenctl recover_queues --force. That recovers every queue group without a majority, so first run it without --force to list them"
 	if p.Cause == health.MessagesUnavailable {
 		giveUp = "warrenctl forget_cluster_node --replaced --force " + p.Node
 	}
