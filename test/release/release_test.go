@@ -200,6 +200,10 @@ func debian(t *testing.T, file, processor string) {
 	if is := command(t, root, "dpkg-deb", "-f", file, "Architecture"); strings.TrimSpace(is) != processor {
 		t.Errorf("the package is for %q", is)
 	}
+	version := strings.TrimSpace(command(t, root, "dpkg-deb", "-f", file, "Version"))
+	if number, _, prerelease := strings.Cut(strings.Split(filepath.Base(file), "_")[1], "-"); prerelease {
+		command(t, root, "dpkg", "--compare-versions", version, "lt", number)
+	}
 	command(t, root, "dpkg-deb", "-x", file, root)
 	if out := command(t, root, runnable(t, filepath.Join(root, "usr/lib/warren/bin/rabbitmqctl"), processor), "version"); !strings.HasPrefix(out, "4.") {
 		t.Errorf("rabbitmqctl version: %q, want the compatible RabbitMQ version", out)
