@@ -63,7 +63,13 @@ release_stage() {
 release_publish() {
 	local change
 	change=$(jq -n --rawfile references "$references" --arg tag "$TAG" --arg sources "$sources.tar.gz" \
-		'{tag_name: $tag, draft: false, prerelease: ($tag | contains("-")), make_latest: "legacy", body: "CHANGELOG.md in each archive lists the changes. The images and the Helm chart are:\n\n```\n\($references)```\n\n\($sources) has the sources of BusyBox, Bash and the GNU C Library, which are in the image with a shell.\n"}')
+		--arg commands "docker pull $registry/warren:$version"$'\n'"helm install warren oci://$registry/charts/warren --version $version" \
+		'{tag_name: $tag, draft: false, prerelease: ($tag | contains("-")), make_latest: "legacy", body: "CHANGELOG.md in each archive lists the changes. To get the image, or to install a cluster on Kubernetes:\n\n```\n\($commands)\n```\n\nThe images and the Helm chart are:\n\n```\n\($references)```\n\n\($sources) has the sources of BusyBox, Bash and the GNU C Library, which are in the image with a shell.\n"}')
 	github_json PATCH "$releases/$(jq .id <<<"$release")" "$change" >/dev/null
 	echo "published the release $TAG"
+}
+
+# Prints the tag of the latest release. A prerelease is never the latest, and GitHub has none to report if only prereleases exist.
+release_latest() {
+	[[ $TAG == *-* ]] || github GET "$releases/latest" | jq -r .tag_name
 }

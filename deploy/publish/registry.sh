@@ -30,3 +30,11 @@ registry_tag() { # NAME:TAG DIGEST
 	push "$2" "$1"
 	echo "published $1@$2"
 }
+
+# A chart needs no such tag, because Helm selects the highest version.
+registry_tag_latest() { # NAME:TAG DIGEST
+	case $1 in
+	"$registry/warren:$version") registry_tag "$registry/warren:latest" "$2" ;;
+	"$registry/warren:$version-shell") registry_tag "$registry/warren:shell" "$2" ;;
+	esac
+}

@@ -3,6 +3,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -123,7 +124,8 @@ type forge struct {
 
 	state   sync.Mutex
 	release *release
-	writes  int // also numbers the assets
+	writes  int    // also numbers the assets
+	newer   string // the tag of a later release, if there is one
 }
 
 type release struct {
@@ -148,6 +150,7 @@ func startForge(t *testing.T) *forge {
 	const releases = "/repos/" + repository + "/releases"
 	for pattern, handle := range map[string]func(*http.Request, []byte) (int, any){
 		"GET " + releases:                     f.list,
+		"GET " + releases + "/latest":         f.latest,
 		"POST " + releases:                    f.create,
 		"PATCH " + releases + "/1":            f.update,
 		"DELETE " + releases + "/assets/{id}": f.remove,
@@ -184,6 +187,19 @@ func (f *forge) list(*http.Request, []byte) (int, any) {
 		return http.StatusOK, []release{}
 	}
 	return http.StatusOK, []*release{f.release}
+}
+
+func (f *forge) latest(*http.Request, []byte) (int, any) {
+	if f.release == nil || f.release.Draft {
+		return http.StatusNotFound, "no release"
+	}
+	return http.StatusOK, release{Tag: cmp.Or(f.newer, f.release.Tag)}
+}
+
+func (f *forge) setNewer(tag string) {
+	f.state.Lock()
+	defer f.state.Unlock()
+	f.newer = tag
 }
 
 func (f *forge) create(_ *http.Request, body []byte) (int, any) {

@@ -179,22 +179,23 @@ func (p *publication) tagged(ctx context.Context, t *testing.T) []string {
 func (p *publication) uploads(ctx context.Context, t *testing.T, build, other string) {
 	built := references(t, filepath.Join(build, "bin/release", version))
 	for _, step := range []struct {
-		name, dir, registryOutage, forgeOutage, failure string
-		tags                                            int
-		public, writes                                  bool // writes: the step may change the release
+		name, dir, registryOutage, forgeOutage, newer, failure string
+		tags                                                   int
+		public, latest, writes                                 bool // writes: the step may change the release
 	}{
 		{name: "a failed lookup is not a missing tag", dir: build, registryOutage: "GET /v2/example/warren/manifests/" + version, failure: "cannot tell whether"},
 		{name: "a file fails", dir: other, forgeOutage: "_amd64.deb", failure: "an outage", writes: true},
 		{name: "a draft is replaced, and a tag fails", dir: build, registryOutage: "PUT /v2/example/charts/warren/manifests/" + version, failure: "500", tags: 2, writes: true},
 		{name: "the last request fails", dir: build, forgeOutage: "PATCH", failure: "an outage", tags: 3, writes: true},
 		{name: "a tag has other content", dir: other, failure: "charts/warren:" + version + " is already published", tags: 3},
-		{name: "the upload completes", dir: build, tags: 3, public: true, writes: true},
-		{name: "a complete upload is repeated", dir: build, tags: 3, public: true},
-		{name: "the release has other files", dir: other, failure: "already published with other files", tags: 3, public: true},
+		{name: "the upload completes beside a newer release", dir: build, newer: "v99.0.0", tags: 3, public: true, writes: true},
+		{name: "a complete upload is repeated", dir: build, tags: 3, public: true, latest: true},
+		{name: "the release has other files", dir: other, failure: "already published with other files", tags: 3, public: true, latest: true},
 	} {
 		_, before := p.forge.current()
 		p.registry.set(step.registryOutage)
 		p.forge.set(step.forgeOutage)
+		p.forge.setNewer(step.newer)
 		_, err := p.run(ctx, "make", "-C", step.dir, "release-upload")
 		p.registry.set("")
 		if (err != nil) != (step.failure != "") || (err != nil && !strings.Contains(err.Error(), step.failure)) {
@@ -203,9 +204,17 @@ func (p *publication) uploads(ctx context.Context, t *testing.T, build, other st
 		if got := p.tagged(ctx, t); !slices.Equal(got, built[:step.tags]) {
 			t.Fatalf("%s: the registry has %q, want %q", step.name, got, built[:step.tags])
 		}
+		for i, moving := range []string{"latest", "shell"} {
+			if moved := strings.HasSuffix(built[i], digestOf(p.registry.manifest(ctx, t, "warren", moving))); moved != step.latest {
+				t.Fatalf("%s: the tag %s names this release: %v", step.name, moving, moved)
+			}
+		}
 		release, after := p.forge.current()
 		if public := release.Tag == tag && !release.Draft; public != step.public || (after != before) != step.writes {
 			t.Fatalf("%s: public is %v after %d write requests", step.name, public, after-before)
+		}
+		if install := "helm install warren oci://" + p.registry.host + "/example/charts/warren --version " + version + "\n"; step.public && !strings.Contains(release.Body, install) {
+			t.Fatalf("%s: the release's text lacks %q:\n%s", step.name, install, release.Body)
 		}
 	}
 }
