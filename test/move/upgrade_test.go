@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -97,18 +95,10 @@ func TestUpgradeFromTheFirstReleaseLeavesShovelsAndFederationLinksPaused(t *test
 	})
 }
 
-// releasedBinary returns the executable of a release. It builds the release unless test/promises has cached it.
+// releasedBinary returns the executable of a release.
 func releasedBinary(t *testing.T, version string) string {
-	root, err := cluster.Root()
+	dir, err := cluster.ReleaseDir(version)
 	check(t, err)
-	cached := filepath.Join(root, "bin", "releases", version, "warren")
-	if _, err := os.Stat(cached); err == nil {
-		return cached
-	}
-	dir := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), filepath.Join(root, "test", "build-release"), version, dir).CombinedOutput(); err != nil {
-		t.Fatalf("build release %s: %v\n%s", version, err, out)
-	}
 	return filepath.Join(dir, "warren")
 }
 

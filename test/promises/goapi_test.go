@@ -40,10 +40,11 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	if _, err := os.Stat(apidiff); err != nil {
 		apidiff = runIn(t, filepath.Join(source, "test", "tools"), "", "go", "tool", "-n", "apidiff")
 	}
-	currentAPI, currentPackages := exportAPI(t, apidiff, source, wholeGoAPI), loadGoPackages(t, source, wholeGoAPI)
+	currentAPI, currentPackages := exportAPI(t, apidiff, source, wholeGoAPI), loadGoPackages(t, compiledPackages(t, source, wholeGoAPI))
 	runReleases(t, releases, func(t *testing.T, released, _ build) {
+		releasedAPI, releasedPackages := cachedAPI(t, apidiff, released)
 		// apidiff ignores internal packages, and treats a package that only the current build has as a compatible change.
-		report := runIn(t, source, "", apidiff, "-m", "-incompatible", exportAPI(t, apidiff, released.source, released.goAPI), currentAPI)
+		report := runIn(t, source, "", apidiff, "-m", "-incompatible", releasedAPI, currentAPI)
 		if slices.Contains(released.goAPI, "broker") && released.level < level.Known && !levelChange.MatchString(report) {
 			t.Errorf("apidiff missed the change of level.Known, so it may not have compared the packages")
 		}
@@ -53,7 +54,6 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 		if report != "" {
 			t.Errorf("the Go API has incompatible changes:\n%s", report)
 		}
-		releasedPackages := loadGoPackages(t, released.source, released.goAPI)
 		if released.version == releases[0].version {
 			checkAdditions(t, releasedPackages, currentPackages)
 		}

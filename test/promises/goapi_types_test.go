@@ -23,25 +23,28 @@ import (
 // goPackages maps import paths to the packages that outside programs can import.
 type goPackages map[string]*types.Package
 
-func loadGoPackages(t *testing.T, source string, dirs []string) goPackages {
-	argv := []string{"go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.DepOnly}} {{.Export}}"}
+// compiledPackages compiles the importable packages below dirs, and returns their archives by import path.
+func compiledPackages(t *testing.T, source string, dirs []string) map[string]string {
+	argv := []string{"go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}"}
 	for _, dir := range dirs {
 		argv = append(argv, "./"+dir+"/...")
 	}
-	exports, packages := map[string]string{}, goPackages{}
-	loader := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	archives := map[string]string{}
 	for line := range strings.SplitSeq(runIn(t, source, "-trimpath", argv...), "\n") {
-		fields := strings.SplitN(line, " ", 3)
-		if len(fields) < 3 || fields[2] == "" { // the package has only tests
-			continue
+		if path, archive, _ := strings.Cut(line, " "); archive != "" && !isInternal(path) { // a package with only tests has no archive
+			archives[path] = archive
 		}
-		path := fields[0]
-		exports[path] = fields[2]
-		if fields[1] == "false" && !isInternal(path) {
-			var err error
-			packages[path], err = loader.Import(path)
-			check(t, err)
-		}
+	}
+	return archives
+}
+
+func loadGoPackages(t *testing.T, archives map[string]string) goPackages {
+	loader := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(archives[path]) })
+	packages := goPackages{}
+	for _, path := range slices.Sorted(maps.Keys(archives)) {
+		var err error
+		packages[path], err = loader.Import(path)
+		check(t, err)
 	}
 	return packages
 }

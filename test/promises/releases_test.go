@@ -5,12 +5,10 @@ package promises
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
-	"sync"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -91,6 +89,12 @@ func currentBuild(t *testing.T) build {
 	return build{binary: binary, source: root}
 }
 
+func releasedBuild(t *testing.T, r release) build {
+	dir, err := cluster.ReleaseDir(r.version)
+	check(t, err)
+	return build{release: r, binary: filepath.Join(dir, "warren"), source: filepath.Join(dir, "_source")}
+}
+
 // eachRelease makes t parallel, and calls runReleases with all releases.
 func eachRelease(t *testing.T, test func(t *testing.T, released, current build)) {
 	someReleases(t, func(release) bool { return true }, test)
@@ -108,43 +112,7 @@ func runReleases(t *testing.T, selected []release, test func(t *testing.T, relea
 	current := currentBuild(t)
 	for _, r := range selected {
 		t.Run(r.version, func(t *testing.T) {
-			released, err := buildRelease(current.source, r)
-			check(t, err)
-			test(t, released, current)
+			test(t, releasedBuild(t, r), current)
 		})
 	}
-}
-
-// building keeps parallel tests from building the same release.
-var building sync.Mutex
-
-// buildRelease builds a release or returns a cached build. root is the repository's directory.
-func buildRelease(root string, r release) (build, error) {
-	building.Lock()
-	defer building.Unlock()
-	cache := filepath.Join(root, "bin", "releases")
-	dir := filepath.Join(cache, r.version)
-	b := build{release: r, binary: filepath.Join(dir, "warren"), source: filepath.Join(dir, "_source")}
-	if _, err := os.Stat(b.binary); err == nil {
-		return b, nil
-	}
-	if err := os.MkdirAll(cache, 0o755); err != nil {
-		return build{}, err
-	}
-	// Build in a temporary directory and then rename it, so that an interrupted build leaves no partial cache entry.
-	work, err := os.MkdirTemp(cache, "_building-")
-	if err != nil {
-		return build{}, err
-	}
-	defer os.RemoveAll(work)
-	cmd := exec.Command(filepath.Join(root, "test", "build-release"), r.version, work)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return build{}, fmt.Errorf("build release %s: %w\n%s", r.version, err, out)
-	}
-	if err := os.Rename(work, dir); err != nil {
-		if _, missing := os.Stat(b.binary); missing != nil { // a failed rename is fine if a concurrent test has already cached the binary
-			return build{}, fmt.Errorf("cache release %s (remove %s and retry): %w", r.version, dir, err)
-		}
-	}
-	return b, nil
 }
