@@ -33,10 +33,10 @@ export PATH := $(TOOLS):$(PATH)
 
 # With the same flags, the tests, the linters and mostly the binaries share compiled packages. Leaving out the debugger's
 # information makes compiling faster, and does not affect stack traces or profiles. So does less frequent garbage
-# collection, and -toolexec keeps that setting from the programs under test.
+# collection, and -toolexec keeps that setting from the programs under test. A command's own -tags replaces these, so it must repeat them.
 ifeq ($(origin USER_GOFLAGS),undefined)
 export USER_GOFLAGS := $(shell $(GO) env GOFLAGS)
-export GOFLAGS := $(USER_GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=/usr/bin/env GOGC=400'
+export GOFLAGS := $(USER_GOFLAGS) -tags=$(TAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=/usr/bin/env GOGC=400'
 endif
 release: export GOFLAGS := $(USER_GOFLAGS)
 
@@ -105,10 +105,10 @@ chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not r
 	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren-clockfault}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
 test-compose: deps nodejs helm ## test the images, the Compose file, Testcontainers and the publishing of a release on a Docker engine
-	$(GO) test -tags system,long ./test/compose -count=1 -v -timeout 60m -engine
+	$(GO) test -tags $(TAGS),system,long ./test/compose -count=1 -v -timeout 60m -engine
 
 test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/operate/deploying.md and the cluster operator's requirements on a real cluster; needs root
-	$(GO) test -tags system,long ./test/kubernetes -count=1 -v -timeout 60m -cluster
+	$(GO) test -tags $(TAGS),system,long ./test/kubernetes -count=1 -v -timeout 60m -cluster
 
 kubernetes: $(BIN)/kubernetes/.made ## install the Kubernetes programs that test-kubernetes needs
 
@@ -158,27 +158,27 @@ fuzz: ## run each fuzz target for $(FUZZTIME)
 	@./test/fuzz $(FUZZTIME)
 
 sim: ## simulate more fault schedules: make sim SCHEDULES=5000
-	$(GO) test -tags system ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -seam-campaigns=$(SCHEDULES) -lasting-campaigns=$$(($(SCHEDULES) / 2)) -revert-campaigns=$(SCHEDULES) -round-trips=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
+	$(GO) test -tags $(TAGS),system ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -seam-campaigns=$(SCHEDULES) -lasting-campaigns=$$(($(SCHEDULES) / 2)) -revert-campaigns=$(SCHEDULES) -round-trips=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
 
 model: ## check random command sequences against the queue model: make model CHECKS=1000000
 	$(GO) test ./broker/queue -count=1 -timeout 0 -run 'TestReplicasAgree' -rapid.checks=$(CHECKS)
 
 compat: build deps
-	$(GO) test -tags system ./test/compat/... -count=1
+	$(GO) test -tags $(TAGS),system ./test/compat/... -count=1
 
 compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, which make test-system compares against
 	@./test/deps rabbitmq
-	WARREN_COMPAT_ONLY=rabbitmq $(GO) test -tags system ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
+	WARREN_COMPAT_ONLY=rabbitmq $(GO) test -tags $(TAGS),system ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
 
 stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOMP scenarios, which make test-system compares against
-	$(GO) test -tags system ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
+	$(GO) test -tags $(TAGS),system ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
 
 stream-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the stream protocol scenarios, which make test-system compares against
-	$(GO) test -tags system ./test/compat/stream -count=1 -record '$(BIN)/rabbitmq'
+	$(GO) test -tags $(TAGS),system ./test/compat/stream -count=1 -record '$(BIN)/rabbitmq'
 
 mqtt-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's and Mosquitto's transcripts of the MQTT scenarios, which make test-system compares against
 	@./test/deps mosquitto
-	$(GO) test -tags system ./test/compat/mqtt -count=1 -record '$(BIN)/rabbitmq'
+	$(GO) test -tags $(TAGS),system ./test/compat/mqtt -count=1 -record '$(BIN)/rabbitmq'
 
 amqp10-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the AMQP 1.0 scenarios, which the amqp10 suite compares against
 	@./test/deps amqp10
@@ -195,7 +195,7 @@ compat-docs: ## generate docs/internals/compatibility.md and docs/protocols/amqp
 
 pictures: build deps ## take screenshots of the management UI in bin/pictures, and update those in docs/images
 	rm -rf '$(BIN)/pictures' && mkdir '$(BIN)/pictures'
-	WARREN_BIN='$(BIN)/warren' $(GO) test -tags system,long ./test/page -count=1 -timeout 30m -pictures '$(BIN)/pictures'
+	WARREN_BIN='$(BIN)/warren' $(GO) test -tags $(TAGS),system,long ./test/page -count=1 -timeout 30m -pictures '$(BIN)/pictures'
 	cd docs/images && for name in *.png; do cp '$(BIN)'/pictures/$$name . || exit; done
 
 cli-docs: ## generate docs/reference/cli.md
@@ -206,7 +206,7 @@ config-docs: ## generate docs/reference/configuration.md
 
 .PHONY: metrics-docs
 metrics-docs: ## generate docs/reference/metrics.md from the scrapes of a temporary cluster
-	@$(GO) test -tags system ./test/docs -count=1 -run TestMetricReferenceIsCurrent -write-metrics
+	@$(GO) test -tags $(TAGS),system ./test/docs -count=1 -run TestMetricReferenceIsCurrent -write-metrics
 
 bench: build ## compare Warren with RabbitMQ and NATS, installing both; BENCH_FLAGS takes -curves, -publish and more (see -help)
 	@./test/bench/run $(BENCH_FLAGS)

@@ -8,7 +8,9 @@ import (
 )
 
 // ClockFaultBinary builds Warren with an adjustable wall clock. See ClockOffsets.
-var ClockFaultBinary = sync.OnceValues(func() (string, error) { return build("warren-clockfault", "-tags", "clockfault") })
+var ClockFaultBinary = sync.OnceValues(func() (string, error) {
+	return build("warren-clockfault", "-tags", "grpcnotrace,clockfault")
+})
 
 // ClockOffsets is the path of an existing directory that holds one clock offset file per node. The nodes must run ClockFaultBinary.
 type ClockOffsets string

@@ -97,7 +97,7 @@ func requireCaught(t *testing.T, bugs []knownBug, flags ...string) {
 				return
 			}
 			binary := filepath.Join(t.TempDir(), "sim.test")
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "system", "-overlay", overlay, "-o", binary).CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "grpcnotrace,system", "-overlay", overlay, "-o", binary).CombinedOutput()
 			if err != nil {
 				t.Fatalf("build with the fix switched off: %v\n%s", err, out)
 			}
