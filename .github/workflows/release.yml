@@ -25,7 +25,7 @@ jobs:
     timeout-minutes: 10
     container: golang:1.26-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: make release-check
@@ -34,21 +34,25 @@ jobs:
     needs: check
     uses: ./.github/workflows/ci.yml
 
+  nightly:
+    needs: check
+    uses: ./.github/workflows/nightly.yml
+
   build:
-    needs: test
+    needs: [test, nightly]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
       image: golang:1.26-bookworm # the image with a shell takes its shells from Debian
       options: --privileged # Buildah needs a mount namespace
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: make release-deps
       - run: make release
       - run: make release-images
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: release
           path: bin/release
@@ -66,10 +70,10 @@ jobs:
       contents: write # the release and its files
       packages: write # the images and the chart
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: release
           path: bin/release

@@ -1,4 +1,4 @@
-// Package arch checks the direction of imports between packages.
+// Package arch checks the project's structure, such as the direction of imports between packages.
 package arch
 
 import (
