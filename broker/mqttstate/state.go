@@ -8,10 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/btree"
-
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 const treeDegree = 16
@@ -20,9 +19,9 @@ const treeDegree = 16
 type State struct {
 	serial       uint64           // last number assigned to a session generation, will message or claim
 	willProducer queue.ProducerID // producer ID in the deduplication stamps of all wills
-	sessions     *btree.BTreeG[*Session]
+	sessions     ordered.Tree[*Session]
 	shares       map[shareKey]*share
-	wills        *btree.BTreeG[*PendingWill]               // by ID
+	wills        ordered.Tree[*PendingWill]                // by ID
 	retained     map[string]*topicfilter.Topics[*Retained] // by virtual host
 	moved        retainedMove
 
@@ -30,7 +29,7 @@ type State struct {
 
 	// The remaining fields are derived from those above.
 	owned         map[Process]map[*Session]struct{}
-	timers        *btree.BTreeG[timer]
+	timers        ordered.Tree[timer]
 	pendingWills  map[Key]int
 	sessionBytes  map[string]int64 // by virtual host
 	offline       map[string]int   // number of disconnected sessions, by virtual host
@@ -42,12 +41,12 @@ type State struct {
 // New returns an empty state.
 func New() *State {
 	return &State{
-		sessions:     btree.NewG(treeDegree, func(a, b *Session) bool { return a.Compare(b.Key) < 0 }),
+		sessions:     ordered.NewTree(treeDegree, func(a, b *Session) bool { return a.Compare(b.Key) < 0 }),
 		shares:       make(map[shareKey]*share),
-		wills:        btree.NewG(treeDegree, func(a, b *PendingWill) bool { return a.ID < b.ID }),
+		wills:        ordered.NewTree(treeDegree, func(a, b *PendingWill) bool { return a.ID < b.ID }),
 		retained:     make(map[string]*topicfilter.Topics[*Retained]),
 		owned:        make(map[Process]map[*Session]struct{}),
-		timers:       btree.NewG(treeDegree, timer.less),
+		timers:       ordered.NewTree(treeDegree, timer.less),
 		sessionBytes: make(map[string]int64),
 		offline:      make(map[string]int),
 		pendingWills: make(map[Key]int),

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/google/btree"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 // Topics maps topic names to values and finds the topics that match a filter. The zero value is empty. Concurrent reads are safe, but a
@@ -13,12 +13,20 @@ import (
 // Topics is a B-tree sorted bytewise. A search skips the ranges that cannot match. This has two advantages over a trie: memory use does not
 // grow with the number of topic levels, and a search can resume from any topic.
 type Topics[V any] struct {
-	tree *btree.BTreeG[topicEntry[V]]
+	tree ordered.Tree[topicEntry]
 }
 
-type topicEntry[V any] struct {
+// topicEntry is not generic, so that the tree is compiled only in this package.
+type topicEntry struct {
 	topic string
-	value V
+	value any
+}
+
+// newTopicTree is not inlined for the same reason.
+//
+//go:noinline
+func newTopicTree() ordered.Tree[topicEntry] {
+	return ordered.NewTree(16, func(a, b topicEntry) bool { return a.topic < b.topic })
 }
 
 // pastEnd sorts after every topic, because UTF-8 never contains this byte.
@@ -37,22 +45,23 @@ func (t *Topics[V]) Get(topic string) (v V, ok bool) {
 	if t.tree == nil {
 		return v, false
 	}
-	e, ok := t.tree.Get(topicEntry[V]{topic: topic})
-	return e.value, ok
+	e, ok := t.tree.Get(topicEntry{topic: topic})
+	v, _ = e.value.(V)
+	return v, ok
 }
 
 // Set adds a valid topic or replaces its value.
 func (t *Topics[V]) Set(topic string, v V) {
 	if t.tree == nil {
-		t.tree = btree.NewG(16, func(a, b topicEntry[V]) bool { return a.topic < b.topic })
+		t.tree = newTopicTree()
 	}
-	t.tree.ReplaceOrInsert(topicEntry[V]{topic, v})
+	t.tree.ReplaceOrInsert(topicEntry{topic, v})
 }
 
 // Delete removes a topic if it exists.
 func (t *Topics[V]) Delete(topic string) {
 	if t.tree != nil {
-		t.tree.Delete(topicEntry[V]{topic: topic})
+		t.tree.Delete(topicEntry{topic: topic})
 	}
 }
 
@@ -60,7 +69,10 @@ func (t *Topics[V]) Delete(topic string) {
 func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		if t.tree != nil {
-			t.tree.AscendGreaterOrEqual(topicEntry[V]{topic: from}, func(e topicEntry[V]) bool { return yield(e.topic, e.value) })
+			t.tree.AscendGreaterOrEqual(topicEntry{topic: from}, func(e topicEntry) bool {
+				v, _ := e.value.(V) // fails only for a nil interface
+				return yield(e.topic, v)
+			})
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/google/btree"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 // treeDegree is the degree of the B-trees that keep queues and bindings sorted.
@@ -14,7 +14,7 @@ const treeDegree = 32
 // bindingIndex holds the bindings of a vhost in two orders. The order by source serves lookups, listings and snapshots. The order by
 // destination serves cascading deletes. The trees hold only pointers, so a binding needs no key and a queue needs no set of its own.
 type bindingIndex struct {
-	bySource, byDestination *btree.BTreeG[*indexedBinding]
+	bySource, byDestination ordered.Tree[*indexedBinding]
 }
 
 // indexedBinding is a binding that can be compared without encoding its arguments again.
@@ -24,7 +24,7 @@ type indexedBinding struct {
 }
 
 func newBindingIndex() bindingIndex {
-	return bindingIndex{btree.NewG(treeDegree, lessBySource), btree.NewG(treeDegree, lessByDestination)}
+	return bindingIndex{ordered.NewTree(treeDegree, lessBySource), ordered.NewTree(treeDegree, lessByDestination)}
 }
 
 func indexed(b *Binding) *indexedBinding {

@@ -98,7 +98,10 @@ func (t *Topology) Parameters() []Parameter {
 
 // ParametersIn is like Parameters, for one virtual host. The empty name selects the global parameters.
 func (t *Topology) ParametersIn(vhost string) (list []Parameter) {
-	t.parameterKeys.AscendRange(parameterKey{vhost: vhost}, parameterKey{vhost: vhost + "\x00"}, func(key parameterKey) bool {
+	t.parameterKeys.AscendGreaterOrEqual(parameterKey{vhost: vhost}, func(key parameterKey) bool {
+		if key.vhost != vhost {
+			return false
+		}
 		list = append(list, t.parameters[key])
 		return true
 	})

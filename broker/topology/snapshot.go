@@ -6,8 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/google/btree"
-
+	"github.com/warrenmq/warren/internal/ordered"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -36,8 +35,8 @@ type snapshotOutline struct {
 type vhostOutline struct {
 	head     []byte // the bytes between the previous vhost's bindings and this vhost's queues
 	hidden   []*Queue
-	queues   *btree.BTreeG[*Queue]
-	bindings *btree.BTreeG[*indexedBinding]
+	queues   ordered.Tree[*Queue]
+	bindings ordered.Tree[*indexedBinding]
 }
 
 // detach makes the outline independent of later commands.

@@ -15,10 +15,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/google/btree"
-
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 // DefaultVHost is the vhost that every new cluster has.
@@ -34,10 +33,10 @@ type Topology struct {
 	arguments sharedArguments
 
 	parameters    map[parameterKey]Parameter
-	parameterKeys *btree.BTreeG[parameterKey] // the keys of parameters, sorted
-	linkCount     int                         // number of parameters that are shovels or federation upstreams
-	links         map[parameterKey]Link       // state of shovels and federation upstreams; omits those created below level 3 and never changed since
-	linkRevision  uint64                      // the most recently assigned Link.Revision
+	parameterKeys ordered.Tree[parameterKey] // the keys of parameters, sorted
+	linkCount     int                        // number of parameters that are shovels or federation upstreams
+	links         map[parameterKey]Link      // state of shovels and federation upstreams; omits those created below level 3 and never changed since
+	linkRevision  uint64                     // the most recently assigned Link.Revision
 
 	lastID queue.ID
 	serial uint64 // last serial number assigned to an exchange or binding
@@ -71,7 +70,7 @@ func empty() *Topology {
 
 		arguments:     make(sharedArguments),
 		parameters:    make(map[parameterKey]Parameter),
-		parameterKeys: btree.NewG(treeDegree, parameterKey.less),
+		parameterKeys: ordered.NewTree(treeDegree, parameterKey.less),
 		links:         make(map[parameterKey]Link),
 		level:         level.Known,
 	}

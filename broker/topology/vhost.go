@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/google/btree"
-
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 // vhost holds the contents of a virtual host.
@@ -16,10 +15,10 @@ type vhost struct {
 	def       *VHost // copy-on-write
 	limits    map[string]int64
 	exchanges map[string]*Exchange
-	queues    map[string]*Queue     // queues visible to clients
-	sorted    *btree.BTreeG[*Queue] // the same queues, sorted by name
-	replies   int                   // number of direct reply-to queues; they do not count toward limits
-	hidden    map[string]*Queue     // internal queues of exchanges
+	queues    map[string]*Queue    // queues visible to clients
+	sorted    ordered.Tree[*Queue] // the same queues, sorted by name
+	replies   int                  // number of direct reply-to queues; they do not count toward limits
+	hidden    map[string]*Queue    // internal queues of exchanges
 	bindings  bindingIndex
 	policies  policies
 	edits     uint64 // not replicated; grows with every change of a queue, an exchange or a binding; see deletionPlan
@@ -150,7 +149,7 @@ func (t *Topology) newVHost(def VHost) *vhost {
 		exchanges: make(map[string]*Exchange),
 		queues:    make(map[string]*Queue),
 		hidden:    make(map[string]*Queue),
-		sorted:    btree.NewG(treeDegree, func(a, b *Queue) bool { return a.Name < b.Name }),
+		sorted:    ordered.NewTree(treeDegree, func(a, b *Queue) bool { return a.Name < b.Name }),
 		bindings:  newBindingIndex(),
 	}
 	t.vhosts[def.Name] = v

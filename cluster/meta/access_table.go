@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/google/btree"
-
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 const accessTreeDegree = 16
@@ -32,11 +31,11 @@ func lessByVHost(a, b *accessKey) bool {
 // accessTable holds permissions or topic permissions. Its indexes let the deletion of a user or a virtual host visit only its own entries.
 type accessTable[V any] struct {
 	values          map[accessKey]V
-	byUser, byVHost *btree.BTreeG[*accessKey]
+	byUser, byVHost ordered.Tree[*accessKey]
 }
 
 func newAccessTable[V any]() accessTable[V] {
-	return accessTable[V]{make(map[accessKey]V), btree.NewG(accessTreeDegree, lessByUser), btree.NewG(accessTreeDegree, lessByVHost)}
+	return accessTable[V]{make(map[accessKey]V), ordered.NewTree(accessTreeDegree, lessByUser), ordered.NewTree(accessTreeDegree, lessByVHost)}
 }
 
 func (t accessTable[V]) put(k accessKey, v V) {
@@ -94,7 +93,7 @@ func (t accessTable[V]) ofVHost(vhost string) []accessKey {
 }
 
 // keysFrom lists the keys of an index in order, from first until one is not wanted.
-func keysFrom(index *btree.BTreeG[*accessKey], first accessKey, wanted func(*accessKey) bool) (keys []accessKey) {
+func keysFrom(index ordered.Tree[*accessKey], first accessKey, wanted func(*accessKey) bool) (keys []accessKey) {
 	index.AscendGreaterOrEqual(&first, func(k *accessKey) bool {
 		if !wanted(k) {
 			return false

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/google/btree"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 func TestAccessTableMatchesAMap(t *testing.T) {
@@ -47,8 +47,8 @@ func TestAccessTableMatchesAMap(t *testing.T) {
 
 func TestRemovingPermissionsVisitsNoOthers(t *testing.T) {
 	comparisons := func(others int) (n int) {
-		counted := func(less btree.LessFunc[*accessKey]) *btree.BTreeG[*accessKey] {
-			return btree.NewG(accessTreeDegree, func(a, b *accessKey) bool { n++; return less(a, b) })
+		counted := func(less func(a, b *accessKey) bool) ordered.Tree[*accessKey] {
+			return ordered.NewTree(accessTreeDegree, func(a, b *accessKey) bool { n++; return less(a, b) })
 		}
 		table := accessTable[bool]{make(map[accessKey]bool), counted(lessByUser), counted(lessByVHost)}
 		for i := range others {

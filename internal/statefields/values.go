@@ -122,6 +122,14 @@ func joinPages(pages reflect.Value) reflect.Value {
 
 // contents replaces a general-purpose container, whose layout depends on its history, with what it holds.
 func contents(v reflect.Value) reflect.Value {
+	if v.Kind() == reflect.Interface && typeName(v.Type()) == "ordered.Tree" {
+		if v.IsNil() {
+			return reflect.Value{}
+		}
+		ascend := v.MethodByName("Ascend")
+		all := reflect.Zero(reflect.SliceOf(ascend.Type().In(0).In(0)))
+		return reflect.Append(all, slices.Collect(ascend.Seq())...)
+	}
 	if v.Kind() != reflect.Struct {
 		return v
 	}
@@ -139,10 +147,6 @@ func contents(v reflect.Value) reflect.Value {
 			all = append(all, e)
 		}
 		return reflect.ValueOf(all)
-	case "btree.BTreeG":
-		ascend := addressable(v).Addr().MethodByName("Ascend")
-		all := reflect.Zero(reflect.SliceOf(ascend.Type().In(0).In(0)))
-		return reflect.Append(all, slices.Collect(ascend.Seq())...)
 	case "keymap.Map":
 		all := make(map[string]string)
 		for key, value := range call(addressable(v).Addr().MethodByName("From")).Interface().(iter.Seq2[[]byte, string]) {

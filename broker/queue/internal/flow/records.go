@@ -6,9 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/google/btree"
-
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 // MaxFlows limits the number of flows per session. It is high enough for every combination of packet ID and Kind.
@@ -17,8 +16,8 @@ const MaxFlows = 4 << 16
 // Records holds one record of flows per MQTT session, ordered by producer ID. Records are not tied to queues, because a publish-only
 // session has no queue. A record is kept after its flows finish, so that it can still fence off earlier connections.
 type Records struct {
-	tree  *btree.BTreeG[*record] // nil until the first record is added
-	bytes int64                  // the estimated memory of all records
+	tree  ordered.Tree[*record] // nil until the first record is added
+	bytes int64                 // the estimated memory of all records
 }
 
 type record struct {
@@ -43,7 +42,7 @@ func (t *Records) find(producer ident.ProducerID) *record {
 func (t *Records) put(r *record) {
 	const degree = 16
 	if t.tree == nil {
-		t.tree = btree.NewG(degree, func(a, b *record) bool { return bytes.Compare(a.Producer[:], b.Producer[:]) < 0 })
+		t.tree = ordered.NewTree(degree, func(a, b *record) bool { return bytes.Compare(a.Producer[:], b.Producer[:]) < 0 })
 	}
 	t.tree.ReplaceOrInsert(r)
 }

@@ -9,7 +9,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/google/btree"
+	"github.com/warrenmq/warren/internal/ordered"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 
 // Map is a sorted map. The zero value is empty. Concurrent reads are safe, and other methods need exclusive access.
 type Map struct {
-	pages *btree.BTreeG[page]
+	pages ordered.Tree[page]
 	bytes int64
 }
 
@@ -46,11 +46,14 @@ func (m *Map) Clone() Map {
 
 // Get returns the value of a key.
 func (m *Map) Get(key string) (value string, ok bool) {
-	for k, v := range m.From(key) {
-		if string(k) == key {
-			return v, true
+	if m.pages == nil {
+		return "", false
+	}
+	current := make([]byte, 0, 64)
+	for rest := m.pageOf(key).records; rest != "" && string(current) <= key; {
+		if current, value, rest = readRecord(current, rest); string(current) == key {
+			return value, true
 		}
-		break
 	}
 	return "", false
 }
@@ -83,18 +86,17 @@ func (m *Map) Delete(key string) { m.edit(key, "", false) }
 
 // pageOf returns the page in which a key belongs. It returns an empty page if the map is empty.
 func (m *Map) pageOf(key string) page {
-	found, _ := m.pages.Min()
-	m.pages.DescendLessOrEqual(page{first: key}, func(p page) bool {
-		found = p
-		return false
-	})
-	return found
+	p, found := m.pages.Floor(page{first: key})
+	if !found {
+		p, _ = m.pages.Min()
+	}
+	return p
 }
 
 // edit sets key if present is true, and deletes key otherwise. It replaces the key's page with a modified copy.
 func (m *Map) edit(key, value string, present bool) {
 	if m.pages == nil {
-		m.pages = btree.NewG(treeDegree, func(a, b page) bool { return a.first < b.first })
+		m.pages = ordered.NewTree(treeDegree, func(a, b page) bool { return a.first < b.first })
 	}
 	old := m.pageOf(key)
 	previous, current := make([]byte, 0, 64), make([]byte, 0, 64)
