@@ -56,14 +56,26 @@ would affect, as in ´Would delete 3 messages´. In JSON output, the count is th
 | Code | Meaning |
 |---|---|
 | 0 | Success |
-| 64 | Invalid usage, or an unsupported command |
-| 65 | Invalid input, or the named object does not exist |
+| 64 | Invalid usage, an unsupported command, or a confirmation that was not given. ´delete_queue´ also uses it if the queue is missing, in use or not empty |
+| 65 | Invalid input. Most commands also use it if the named object does not exist |
 | 67 | The named user does not exist |
 | 69 | The node is unreachable, the node rejected the request, or a health check failed |
 | 70 | The object already exists, or the tool encountered another error |
+| 74 | ´consume´ or ´tail´ cannot write its output |
 | 75 | The command timed out |
 | 77 | Authentication failed, or the user lacks the required permissions |
 | 130 | The command was interrupted |
+
+The code for a missing object depends on the command, so a script should not rely on 65 alone:
+
+| Code | Commands that use it for a missing object |
+|---|---|
+| 64 | ´delete_queue´ |
+| 65 | Most commands, such as ´purge_queue´, ´delete_exchange´ and ´delete_vhost´ |
+| 69 | ´clear_policy´, ´clear_operator_policy´, ´clear_parameter´, ´clear_global_parameter´, ´delete_shovel´, ´restart_federation_link´, ´list_stream_offsets´ and ´remove_node´, among others |
+| 70 | ´delete_super_stream´ |
+
+´doctor´, ´explain_route´ and ´find_message´ report their results with the codes 0, 1 and 2.
 
 ## General options
 
