@@ -90,6 +90,7 @@ func TestPublishingRefusesDocumentsThatDenyTheRelease(t *testing.T) {
 		{"README.md", "This version is not released yet."},
 		{"README.md", "No binaries or images are published."},
 		{"docs/operate/deploying.md", "No binaries or images are published yet."},
+		{"docs/use/testing-with-warren.md", "The repository has no version tags yet."},
 	} {
 		file := filepath.Join(sources, c.file)
 		prepared := contentOf(t, file)
@@ -126,8 +127,8 @@ func preparedSources(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	check(t, cluster.CopySources(dir))
-	claims := regexp.MustCompile(`(?i)not released yet|no binaries or images are published`)
-	for _, file := range []string{"CHANGELOG.md", "README.md", "docs/operate/deploying.md"} {
+	claims := regexp.MustCompile(`(?i)not released yet|no binaries or images are published|no version tags yet`)
+	for _, file := range []string{"CHANGELOG.md", "README.md", "docs/operate/deploying.md", "docs/use/testing-with-warren.md"} {
 		check(t, os.WriteFile(filepath.Join(dir, file), claims.ReplaceAll(contentOf(t, dir, file), []byte("released")), 0o644))
 	}
 	return dir
