@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/stream"
-	"github.com/warrenmq/warren/internal/stream/client"
+	"github.com/warrenmq/warren/internal/broker/stream/client"
 	"github.com/warrenmq/warren/internal/stream/frame"
 )
 

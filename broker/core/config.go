@@ -16,8 +16,8 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/removal"
 )
 
 // Config holds a Broker's dependencies and limits. Publisher, Definitions, Queues, Authenticator and Routes are required. The other fields

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/broker/consume"
 )
 
 // Sink receives a Consumer's events on any goroutine, one call at a time. Its methods must not block, and may call

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/broker/consume"
 )
 
 // ConsumerActivity says how a consumer settles its deliveries.

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // DeclareExchange creates an exchange in the client's virtual host, unless an equivalent exchange exists.

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // Listing visits a node's connections, channels and consumers in no particular order. It describes only those that the caller asks for, and

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/broker/consume"
 )
 
 // The cluster deletes the transient queues of a node that it has declared dead. If that node was only paused or cut off, its clients are

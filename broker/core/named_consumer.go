@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/consume"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/consume"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/wait"
 )
 

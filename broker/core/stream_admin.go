@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 // ErrStreamExists is the cause of a refusal to create a stream or a super stream that already exists.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/policy"
-	"github.com/warrenmq/warren/internal/setting"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // queueArguments converts the arguments of a new stream. It logs those that it changes or leaves out, as the protocol cannot warn the client.

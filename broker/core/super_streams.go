@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // SuperStreams manages super streams. A super stream is an exchange, and its partitions are the streams that are bound to that exchange.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // maxExactInteger is the largest integer that a JSON number holds exactly.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/queuelog"
+	"github.com/warrenmq/warren/internal/broker/queuelog"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/leader/internal/txn"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/queuelog"
+	"github.com/warrenmq/warren/internal/broker/queuelog"
 )
 
 // Engine serves one group while this node leads it.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/queuelog"
 	"github.com/warrenmq/warren/internal/optional"
-	"github.com/warrenmq/warren/internal/queuelog"
 )
 
 // completeLog adapts Config.Log.

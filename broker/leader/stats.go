@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
-	"github.com/warrenmq/warren/internal/queuelog"
+	"github.com/warrenmq/warren/internal/broker/queuelog"
 )
 
 // The statistics of all requested queues are collected in one pass over the group's state. An empty, unused queue has none stored.

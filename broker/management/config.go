@@ -18,8 +18,8 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/internal/moveplan"
-	"github.com/warrenmq/warren/internal/removal"
 	"github.com/warrenmq/warren/internal/standby"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 )
 
 // findWorld is a ledWorld whose nodes can search. Node n2 leads the queue "orders".

@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/optional/tunnel"
+	"github.com/warrenmq/warren/internal/broker/optional/tunnel"
 )
 
 // wire registers the routes of all resources.

@@ -4,7 +4,7 @@ import (
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // AppendGroupKey appends m's message group key to dst. The source argument names the field holding the key. If that field is missing, void

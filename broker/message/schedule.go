@@ -6,7 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // DeliverAt is the header that holds a message's earliest delivery time, in Unix milliseconds.

@@ -3,12 +3,12 @@ package observe
 import (
 	"time"
 
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 )
 
 // A node's record of recent removals.
 //
-// Deprecated: Warren uses internal/removal.
+// Deprecated: Warren uses internal/broker/removal.
 type (
 	// RemovalRecord is a node's record of recent removals.
 	RemovalRecord = removal.Record

@@ -1,6 +1,6 @@
 package policy
 
-import "github.com/warrenmq/warren/internal/setting"
+import "github.com/warrenmq/warren/internal/broker/setting"
 
 // Control describes one of the numbers in queue.Controls. It is both a policy key and, with the prefix "x-", a queue argument.
 type Control struct {

@@ -2,7 +2,7 @@ package policy
 
 import (
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // These arguments configure deduplication. Except for queue.DeduplicationHeader, each is also a policy key, with an optional "x-" prefix.

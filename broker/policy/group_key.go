@@ -2,7 +2,7 @@ package policy
 
 import (
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // GroupKeyArgument enables message groups. It is also a policy key, with an optional "x-" prefix.

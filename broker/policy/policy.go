@@ -1,5 +1,5 @@
 // Package policy computes the effective settings of a queue or exchange from policies, operator policies and
-// x-arguments. It matches and validates policies. Package internal/setting describes the keys and their precedence.
+// x-arguments. It matches and validates policies. Package internal/broker/setting describes the keys and their precedence.
 // Package topology stores the policies and reports changes to them.
 //
 // It guarantees that:

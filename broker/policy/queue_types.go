@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // IncludeClassicKey is the policy key that makes a policy with keys for quorum queues, such as delivery-limit, apply to classic queues too.

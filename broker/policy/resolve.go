@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // Source is the origin of an effective setting.

@@ -2,7 +2,7 @@ package policy
 
 import (
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // DefaultDeliveryLimit is the default delivery limit of quorum queues. Other queue types have no default limit.

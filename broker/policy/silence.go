@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // SilenceKey is the policy key that lists the kinds of findings that warrenctl doctor does not count for a queue or an exchange.

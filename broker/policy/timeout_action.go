@@ -1,6 +1,6 @@
 package policy
 
-import "github.com/warrenmq/warren/internal/setting"
+import "github.com/warrenmq/warren/internal/broker/setting"
 
 // TimeoutAction is how a consumer learns of a consumer timeout. The empty value means that none is set.
 //

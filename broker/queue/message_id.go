@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // This file extracts the deduplication ID from a message's stored properties. The result becomes part of the replicated state, so it must

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // Headers used by the exchange types that have hidden queues.

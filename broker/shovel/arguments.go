@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/setting"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // argumentRule checks an argument as RabbitMQ does, and returns the value to send. The rules are stricter than Warren's own declarations,

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 const (

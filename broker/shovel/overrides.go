@@ -10,7 +10,7 @@ import (
 	"unicode"
 
 	"github.com/warrenmq/warren/broker/wire10"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 const (

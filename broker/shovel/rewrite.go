@@ -8,7 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // property is one entry of dest-publish-properties, encoded as on the wire.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/broker/setting"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/setting"
 )
 
 // The values of x-queue-type. Classic and quorum queues share one implementation with the features of both types. A durable queue of either

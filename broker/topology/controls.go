@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // Below level 4, the arguments of policy.Controls are stored and ignored, like any unknown argument. They stay ignored after an upgrade,

@@ -3,8 +3,8 @@ package topology
 import (
 	"cmp"
 
+	"github.com/warrenmq/warren/internal/broker/setting"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/setting"
 )
 
 // ownArguments lists the arguments that RabbitMQ lacks, apart from those of deduplication and message groups.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/broker/setting"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/setting"
 )
 
 // Level returns the cluster level (see broker/level). The level selects the rules for Apply. New and RestoreTopology set it to level.Known.

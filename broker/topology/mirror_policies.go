@@ -3,7 +3,7 @@ package topology
 import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // Until a standby has all additions of a round, each queue keeps either its earlier settings or gets the primary's present ones. A change

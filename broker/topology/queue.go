@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/broker/setting"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/setting"
 )
 
 func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {

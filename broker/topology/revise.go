@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // fixedArguments cannot change after a queue is declared. The other known arguments can.

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/broker/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 

@@ -31,7 +31,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/queuelog"
+	"github.com/warrenmq/warren/internal/broker/queuelog"
 )
 
 // sweepBytes is the number of appended or settled bytes after which a sweep, which frees settled messages, is worth its cost.

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
-	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/broker/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )

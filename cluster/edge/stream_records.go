@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
-	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/broker/consume"
 )
 
 // streamRecords turns a stream's chunks into messages: one for each record of a sub-batch, converted for protocols other than the stream

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
 	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
-	"github.com/warrenmq/warren/internal/queuelog"
+	"github.com/warrenmq/warren/internal/broker/queuelog"
 	"github.com/warrenmq/warren/internal/wait"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
-	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	streamclient "github.com/warrenmq/warren/internal/broker/stream/client"
 )
 
 // These limits on a Config bound the benchmark's memory use and prevent overflow in time calculations.

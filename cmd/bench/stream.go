@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
-	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	streamclient "github.com/warrenmq/warren/internal/broker/stream/client"
 	"github.com/warrenmq/warren/internal/stream/frame"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/cmd/internal/suggest"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // refusedPolicy is a policy that the node has found invalid.

@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
-	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	streamclient "github.com/warrenmq/warren/internal/broker/stream/client"
 	"github.com/warrenmq/warren/internal/stream/frame"
 )
 

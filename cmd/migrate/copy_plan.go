@@ -10,7 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/level"
-	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	streamclient "github.com/warrenmq/warren/internal/broker/stream/client"
 )
 
 // NoStreamProtocol is the value of Config.SourceStream that reads streams over AMQP.

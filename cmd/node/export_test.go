@@ -1,7 +1,7 @@
 package node
 
 import (
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/internal/standby"
 )
 

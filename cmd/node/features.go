@@ -28,7 +28,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/cmd/node/internal/settling"
-	"github.com/warrenmq/warren/internal/optional/grants"
+	"github.com/warrenmq/warren/internal/broker/optional/grants"
 )
 
 var _ grants.Finder = (*meta.Meta)(nil)

@@ -35,7 +35,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/settling"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/internal/revert"
 )
 

@@ -13,7 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/cmd/node"
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/test/live"
 )
 

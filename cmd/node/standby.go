@@ -16,10 +16,10 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/queuecopy"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/source"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // assembleStandby creates both ends of the warm standby, because a node's cluster can take either role. It must run before

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/failback"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/unreplicated"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/standby"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // originCapture is a capture of unreplicated messages.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/leftovers"
-	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 )
 
 func (b *builder) findLeftovers() (list []string) {

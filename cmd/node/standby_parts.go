@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/checkpoints"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/mqttcopy"
-	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 )
 
 // standbyParts returns what a standby copies besides definitions and queues. Both clusters must list the parts in the same order. Call it

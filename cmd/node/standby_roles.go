@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
-	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 )
 
 // pairedCluster implements roles.Cluster.

@@ -54,8 +54,8 @@ var mayImport = map[string][]string{
 	"broker/management/definitions": {"broker/auth", "broker/internal/arguments", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
 	"broker/internal/jmstopic":  {"broker/filter", "broker/queue", "broker/topology"},
-	"internal/setting":          {"broker/level", "broker/queue"},
-	"internal/typed":            {"broker/wire10"},
+	"internal/broker/setting":   {"broker/level", "broker/queue"},
+	"internal/broker/typed":     {"broker/wire10"},
 	"broker/internal/arguments": {"broker/level", "broker/policy", "broker/queue", "broker/topology"},
 
 	"broker/protocol/xmpp/stanza": {},
@@ -70,7 +70,7 @@ var mayImport = map[string][]string{
 		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
-	"broker":                       {"broker", "internal/health", "internal/inflight", "internal/linkfault", "internal/moveplan", "internal/removal", "internal/standby", "internal/stream"},
+	"broker":                       {"broker", "internal/health", "internal/inflight", "internal/linkfault", "internal/moveplan", "internal/broker/removal", "internal/standby", "internal/broker/standby", "internal/stream", "internal/broker/stream"},
 	"cluster/log":                  {"cluster/log", "cluster/tick"},
 	"cluster/tick":                 {},
 	"cluster/security":             {"broker/tlsfiles"},
@@ -84,26 +84,27 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"internal/health",
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
-		"internal/inflight", "internal/nodepb", "internal/standby",
+		"internal/inflight", "internal/nodepb", "internal/standby", "internal/broker/standby",
 	},
-	"internal/standby":                 {"internal/standby", "broker/queue"},
-	"internal/consume":                 {"broker/leader", "broker/queue"},
-	"internal/queuelog":                {"broker/queue"},
-	"internal/optional/grants":         {"broker/auth"},
-	"internal/optional/simulator":      {"broker/topology"},
-	"internal/optional/tunnel":         {"broker/auth"},
-	"internal/standby/pair":            {},
-	"internal/nodepb":                  {"proto"},
-	"internal":                         {"internal"},
-	"internal/removal":                 {"broker/format10", "broker/level", "broker/queue", "broker/topology", "broker/wire", "broker/wire10"},
-	"internal/statefields":             {"broker/queue", "broker/topology", "cluster/meta"},
-	"internal/stream/frame":            {},
-	"internal/stream/client":           {"broker/amqpclient", "broker/tlsfiles/tlstest", "internal/stream/frame"},
-	"cmd/datadir":                      {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
-	"cmd/node/internal/standby/groups": {"cluster", "broker", "internal", "proto"},
-	"cmd/process":                      {},
-	"cmd":                              {"cmd", "cluster", "broker", "internal"},
-	"test":                             {"test", "cmd", "cluster", "broker", "internal"},
+	"internal/standby":                   {"internal/standby"},
+	"internal/broker/standby":            {"internal/standby", "internal/broker/standby", "broker/queue"},
+	"internal/broker/consume":            {"broker/leader", "broker/queue"},
+	"internal/broker/queuelog":           {"broker/queue"},
+	"internal/broker/optional/grants":    {"broker/auth"},
+	"internal/broker/optional/simulator": {"broker/topology"},
+	"internal/broker/optional/tunnel":    {"broker/auth"},
+	"internal/standby/pair":              {},
+	"internal/nodepb":                    {"proto"},
+	"internal":                           {"internal"},
+	"internal/broker/removal":            {"broker/format10", "broker/level", "broker/queue", "broker/topology", "broker/wire", "broker/wire10"},
+	"internal/statefields":               {"broker/queue", "broker/topology", "cluster/meta"},
+	"internal/stream/frame":              {},
+	"internal/broker/stream/client":      {"broker/amqpclient", "broker/tlsfiles/tlstest", "internal/stream/frame"},
+	"cmd/datadir":                        {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
+	"cmd/node/internal/standby/groups":   {"cluster", "broker", "internal", "proto"},
+	"cmd/process":                        {},
+	"cmd":                                {"cmd", "cluster", "broker", "internal"},
+	"test":                               {"test", "cmd", "cluster", "broker", "internal"},
 }
 
 // alsoInTests lists extra imports allowed in _test.go files, so that an engine can be tested with a real log.
@@ -182,9 +183,9 @@ func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			shared := []string{
-				"internal/wait", "internal/backoff", "internal/unresponsive", "internal/varint", "internal/lineage", "internal/ordered", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
-				"internal/errcode", "internal/setting", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
-				"internal/optional", "internal/revert", "internal/dryrun", "internal/consume", "internal/queuelog",
+				"internal/wait", "internal/backoff", "internal/unresponsive", "internal/varint", "internal/lineage", "internal/ordered", "internal/budget", "internal/broker/typed", "internal/objectstore", "internal/certs",
+				"internal/errcode", "internal/broker/setting", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
+				"internal/optional", "internal/broker/optional", "internal/revert", "internal/dryrun", "internal/broker/consume", "internal/broker/queuelog",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true
@@ -199,7 +200,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"internal/backoff", "internal/errcode", "internal/setting", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/node/internal/balancing/plan", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint", "internal/lineage", "internal/ordered"}
+	pure := []string{"internal/backoff", "internal/errcode", "internal/broker/setting", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/broker/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/node/internal/balancing/plan", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint", "internal/lineage", "internal/ordered"}
 	for _, name := range []string{"archive", "entryinfo", "flow", "gaps", "ident", "jobids", "keymap", "restoring", "retained", "tracking", "wirechunk"} {
 		pure = append(pure, "broker/queue/internal/"+name)
 	}

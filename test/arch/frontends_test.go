@@ -20,6 +20,10 @@ func layeringError(pkg, imported string) string {
 	switch {
 	case under(pkg, "broker/core") && (imported == "broker/wire" || under(imported, "broker/listener")):
 		return "the core knows no frames and no sockets"
+	case belowBroker(pkg) && !belowBroker(imported):
+		return "a package in internal that builds on broker belongs in internal/broker"
+	case under(pkg, "internal/broker") && !under(imported, "broker") && !under(imported, "internal"):
+		return "internal/broker is in the same layer as broker"
 	case imported == "broker":
 		return "it holds only deprecated names"
 	case under(pkg, "cmd"), under(pkg, "test"), under(pkg, "broker/connection"), pkg == "broker":
@@ -52,3 +56,6 @@ func TestBrokerInternalsMayNotImportProtocolPackages(t *testing.T) {
 		}
 	}
 }
+
+// belowBroker reports whether a package is in the lowest layer, which imports only itself.
+func belowBroker(pkg string) bool { return under(pkg, "internal") && !under(pkg, "internal/broker") }

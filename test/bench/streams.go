@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/broker/queue"
-	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	streamclient "github.com/warrenmq/warren/internal/broker/stream/client"
 	"github.com/warrenmq/warren/internal/stream/frame"
 	"github.com/warrenmq/warren/test/internal/wait"
 )

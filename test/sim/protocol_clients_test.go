@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
-	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	streamclient "github.com/warrenmq/warren/internal/broker/stream/client"
 	"github.com/warrenmq/warren/test/chaos/workload"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )

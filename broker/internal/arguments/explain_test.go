@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 func TestExplainSaysWhyASettingIsIgnored(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/setting"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 // CheckJobs refuses a new queue whose arguments for job queues cannot work, because of the cluster level or another argument. A policy can

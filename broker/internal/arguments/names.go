@@ -7,8 +7,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/setting"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // Kind is a kind of object that has arguments.

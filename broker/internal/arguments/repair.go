@@ -7,8 +7,8 @@ import (
 	"math"
 
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/setting"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // repairable lists the queue arguments that the state machine validates although RabbitMQ 4.2 stores any value for them. None of them

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/spec"
-	"github.com/warrenmq/warren/internal/optional/grants"
+	"github.com/warrenmq/warren/internal/broker/optional/grants"
 )
 
 // user imports a user together with the user's limits. If either is invalid, neither is imported.

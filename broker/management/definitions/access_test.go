@@ -6,7 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/optional/grants"
+	"github.com/warrenmq/warren/internal/broker/optional/grants"
 )
 
 // indexedStore holds one permission of each kind. Listing them panics, as store does.

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // copiesBroker reports whether the file holds what a broker has stored, as opposed to what a person has written. A stored value must keep

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/policy"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // Object is a decoded JSON object. Its numbers are int64 or float64.

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/setting"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // RabbitMQ's runtime parameter components for operator policies and vhost limits. Warren stores these as policies and limits instead.

@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 // maxUserTags is RabbitMQ's limit.

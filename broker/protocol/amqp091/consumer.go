@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/consume"
+	"github.com/warrenmq/warren/internal/broker/consume"
 )
 
 // consumer is the state created by one basic.consume. It implements consume.Sink. All its unexported methods except credit require the

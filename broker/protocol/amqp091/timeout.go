@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // The consumer timeout works as in RabbitMQ 4.3 and applies to all queue types. If a delivery is not acknowledged in time, the broker

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // subscribeHeaders lists the headers of SUBSCRIBE, except queue and consumer arguments, whose names package core checks.

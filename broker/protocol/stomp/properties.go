@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // propertyHeaders maps the AMQP 0-9-1 properties to STOMP header names, in wire order. The entry for the "headers" property has no STOMP

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/stream/frame"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 // The boolean properties of a subscription.

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/store"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/queuelog"
+	"github.com/warrenmq/warren/internal/broker/queuelog"
 )
 
 // Request mirrors leader.TxRequest.

@@ -18,8 +18,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/removal"
 )
 
 // The queries of a search. Request.Value holds their JSON arguments. The values are sent between nodes and must not change.

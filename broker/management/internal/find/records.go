@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/management/nodequery"
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 )
 
 // Holder identifies a consumer, as far as a queue's leader knows it.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 )
 
 // removed is an entry of a node's record of recent removals.

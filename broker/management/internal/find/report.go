@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/removal"
 	"github.com/warrenmq/warren/internal/wait"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/removal"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/removal"
 )
 
 // delayQueuePrefix begins the name of a delayed message exchange's hidden queue. Clients cannot declare a queue with this prefix.

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // ofShovel lets a runtime parameter handler serve a shovel route, by supplying the {component} that shovel paths lack.

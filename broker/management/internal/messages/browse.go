@@ -16,9 +16,9 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/errcode"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 // Browser lists, moves, deletes and reschedules stored messages without consuming them.

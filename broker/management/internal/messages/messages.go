@@ -21,10 +21,10 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 // Client publishes and gets messages as an in-process client.

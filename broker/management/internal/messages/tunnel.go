@@ -12,7 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
-	"github.com/warrenmq/warren/internal/optional/tunnel"
+	"github.com/warrenmq/warren/internal/broker/optional/tunnel"
 )
 
 // Tunnel upgrades an HTTP connection to an AMQP connection that has the caller's identity. It lets warrenctl publish and consume with only

@@ -8,7 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/setting"
+	"github.com/warrenmq/warren/internal/broker/setting"
 )
 
 // This file predicts what a queue's leader does with new limits, so it follows the rules of broker/leader/internal/tracker.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/optional/simulator"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/optional/simulator"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/dryrun"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 var errNoOffset = api.NotFound("There is no stored offset for this reference")

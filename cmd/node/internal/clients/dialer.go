@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker/inprocess"
-	"github.com/warrenmq/warren/internal/optional/tunnel"
+	"github.com/warrenmq/warren/internal/broker/optional/tunnel"
 )
 
 // Dialer is a management.Dialer that also accepts AMQP connections tunneled through the HTTP API.

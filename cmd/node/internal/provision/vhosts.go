@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/meta"
-	"github.com/warrenmq/warren/internal/optional/simulator"
+	"github.com/warrenmq/warren/internal/broker/optional/simulator"
 )
 
 // User is a default user with its permissions in one virtual host.

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/queuecopy"
 	"github.com/warrenmq/warren/internal/backoff"
-	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/wait"
 )
 

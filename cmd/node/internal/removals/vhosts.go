@@ -2,7 +2,7 @@ package removals
 
 import (
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/broker/removal"
 )
 
 // ForgetEarlierVHosts clears the record for each new virtual host, so that its users cannot see the messages of a deleted one with the same name.

@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/shovel"
 	"github.com/warrenmq/warren/broker/workerstate"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/setsync"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby/pair"
-	"github.com/warrenmq/warren/internal/standby/round"
 	"github.com/warrenmq/warren/internal/varint"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // copier runs the rounds of one epoch.

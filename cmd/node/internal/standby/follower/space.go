@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 )
 
 const (

@@ -16,9 +16,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/lineage"
-	"github.com/warrenmq/warren/internal/standby/round"
 	pb "github.com/warrenmq/warren/proto"
 )
 

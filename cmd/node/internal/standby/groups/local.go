@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // maxCaptures limits the captures of one group. A standby needs one, but an abandoned round may not have ended yet.

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/standby/round"
 	pb "github.com/warrenmq/warren/proto"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
-	"github.com/warrenmq/warren/internal/standby/round"
 	pb "github.com/warrenmq/warren/proto"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // IncomingCopies, in place of a log index, makes Status return the positions of the queues that are moving to the group. It is not

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // WriterConfig has the dependencies of a writer.

@@ -12,9 +12,9 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby/pair"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // Item is an element of a set. Equal items have the same encoding in both clusters.

@@ -8,9 +8,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby/pair"
-	"github.com/warrenmq/warren/internal/standby/round"
 	"github.com/warrenmq/warren/internal/varint"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby/pair"
-	"github.com/warrenmq/warren/internal/standby/round"
 	"github.com/warrenmq/warren/internal/varint"
 )
 

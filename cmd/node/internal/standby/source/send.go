@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/standby"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // additionsLimit is how long a round sends additions, and so keeps the logs from being compacted. The next round continues from there.

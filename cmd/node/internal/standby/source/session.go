@@ -7,9 +7,9 @@ import (
 	"maps"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // session holds what consecutive requests of a standby share. One request uses it at a time.

@@ -7,8 +7,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/standby"
-	"github.com/warrenmq/warren/internal/standby/round"
 	"github.com/warrenmq/warren/internal/wait"
 )
 

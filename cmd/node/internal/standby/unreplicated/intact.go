@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/pair"
-	"github.com/warrenmq/warren/internal/standby/round"
 )
 
 // standbyCopy describes what a cluster had copied when it was fenced as a standby. The fields are those of pair.Progress.

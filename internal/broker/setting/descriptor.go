@@ -5,7 +5,7 @@
 //
 //  1. Describe it in settings.go, with the unreleased level. The zero values of Argument and Policy suit a new setting.
 //  2. If the queue's group needs it, add a field to queue.Settings, and fill it in apply.go.
-//  3. Run go test ./internal/setting -docs.
+//  3. Run go test ./internal/broker/setting -docs.
 //
 // The meta group's state machine validates and resolves with the descriptors. The package is therefore pure, and a released setting keeps
 // its values, rules and error texts.

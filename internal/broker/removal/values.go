@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
-	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 const (
