@@ -123,12 +123,12 @@ func joinPages(pages reflect.Value) reflect.Value {
 // contents replaces a general-purpose container, whose layout depends on its history, with what it holds.
 func contents(v reflect.Value) reflect.Value {
 	if v.Kind() == reflect.Interface && typeName(v.Type()) == "ordered.Tree" {
+		ascend, _ := v.Type().MethodByName("Ascend")
+		all := reflect.Zero(reflect.SliceOf(ascend.Type.In(0).In(0)))
 		if v.IsNil() {
-			return reflect.Value{}
+			return all
 		}
-		ascend := v.MethodByName("Ascend")
-		all := reflect.Zero(reflect.SliceOf(ascend.Type().In(0).In(0)))
-		return reflect.Append(all, slices.Collect(ascend.Seq())...)
+		return reflect.Append(all, slices.Collect(v.Method(ascend.Index).Seq())...)
 	}
 	if v.Kind() != reflect.Struct {
 		return v
