@@ -46,7 +46,7 @@ func (s *clientAPI) routes() []api.Route {
 			Cost: api.Total, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
 		},
 		{Match: "GET /api/connections/{name}", Tag: api.Management, Handler: s.getConnection, Query: api.Sampling, Response: Connection{}},
-		{Match: "DELETE /api/connections/{name}", Tag: api.Management, Handler: s.deleteConnection, Query: "X-Reason"},
+		{Match: "DELETE /api/connections/{name}", Tag: api.Management, DryRun: api.Sandboxed, Handler: s.deleteConnection, Query: "X-Reason"},
 		{
 			Match: "GET /api/connections/{name}/channels", Tag: api.Management,
 			Cost: api.Result, Handler: s.connectionChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
@@ -59,7 +59,7 @@ func (s *clientAPI) routes() []api.Route {
 			Match: "GET /api/connections/username/{user}", Tag: api.Owner,
 			Cost: api.Result, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
 		},
-		{Match: "DELETE /api/connections/username/{user}", Tag: api.Owner, Cost: api.Result, Handler: s.deleteConnectionsOf, Query: "X-Reason"},
+		{Match: "DELETE /api/connections/username/{user}", Tag: api.Owner, Cost: api.Result, DryRun: api.Sandboxed, Handler: s.deleteConnectionsOf, Query: "X-Reason"},
 		{
 			Match: "GET /api/vhosts/{vhost}/connections", Tag: api.Management, VHost: api.VHostAccess,
 			Cost: api.Total, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},

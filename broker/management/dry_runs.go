@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"runtime/debug"
 	"slices"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
@@ -18,43 +18,6 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/dryrun"
 )
-
-// dryRunPaths lists the patterns below /api/ whose handlers also serve dry runs. List a route only if each of its effects goes through a
-// stand-in of Server.sandboxed, or follows a check of dryrun.Active. The dry run of any other route ends after the Gate's checks.
-var dryRunPaths = strings.Fields(`
-	cluster-name definitions definitions/{vhost} all-configuration feature-flags/{name}/enable
-	global-parameters/{name} parameters/{component}/{vhost}/{name} policies/{vhost}/{name} operator-policies/{vhost}/{name}
-
-	users/{user} users/bulk-delete user-limits/{user}/{name} permissions/{vhost}/{user}
-	topic-permissions/{vhost}/{user} topic-permissions/{vhost}/{user}/{exchange}
-	vhosts/{vhost} vhosts/{vhost}/deletion/protection vhost-limits/{vhost}/{name} warren/vhosts/{vhost}/tracing
-
-	queues/{vhost}/{queue} queues/{vhost}/{queue}/contents queues/{vhost}/{queue}/pause queues/{vhost}/{queue}/resume
-	exchanges/{vhost}/{exchange} exchanges/{vhost}/{exchange}/publish exchanges/{vhost}//publish
-	bindings/{vhost}/e/{source}/q/{destination} bindings/{vhost}/e/{source}/q/{destination}/{props}
-	bindings/{vhost}/e/{source}/e/{destination} bindings/{vhost}/e/{source}/e/{destination}/{props}
-	queues/{vhost}/{queue}/scheduled/{message_id} queues/{vhost}/{queue}/scheduled/number/{number}
-	exchanges/{vhost}/{exchange}/scheduled/{message_id} exchanges/{vhost}/{exchange}/scheduled/number/{number}
-
-	stream/super-streams/{vhost}/{name} warren/super-streams/{vhost}/{name} warren/object-store/claim
-	warren/streams/{vhost}/{queue}/offsets/{name} warren/streams/{vhost}/{queue}/groups/{name}/activate
-	warren/streams/{vhost}/{queue}/unavailable/give-up
-	warren/mqtt/retained/{vhost}/{topic} warren/mqtt/sessions/{vhost}/{client_id}
-	connections/{name} connections/username/{user}
-
-	shovels/vhost/{vhost}/{name} shovels/vhost/{vhost}/{name}/pause shovels/vhost/{vhost}/{name}/resume
-	shovels/vhost/{vhost}/{name}/restart federation-links/vhost/{vhost}/{id}/{node}/restart
-	federation-upstreams/{vhost}/{name}/pause federation-upstreams/{vhost}/{name}/resume
-
-	queues/quorum/{vhost}/{queue}/replicas/add queues/quorum/{vhost}/{queue}/replicas/delete queues/quorum/{vhost}/{queue}/leader
-	queues/quorum/replicas/on/{node}/grow queues/quorum/replicas/on/{node}/shrink warren/replicas/grow
-	warren/groups/{group}/leader warren/recovery/{group}
-
-	warren/nodes/{node} warren/nodes/{node}/maintenance warren/nodes/{node}/suspension warren/nodes/{node}/gc warren/nodes/{node}/collection
-	warren/nodes/{node}/log/level warren/nodes/{node}/log/rotation warren/nodes/{node}/limits/memory warren/nodes/{node}/limits/disk
-	reset reset/{node} auth/attempts/{node}
-
-	standby standby/promote standby/max-lag/suspension standby/link/pair`)
 
 // errChecksPassed is how a stand-in ends a dry run if it has no result to give to the handler.
 var errChecksPassed = errors.New("the dry run has passed its checks")
@@ -67,36 +30,43 @@ type dryRunner struct {
 
 // handler returns the handler for the dry runs of an endpoint.
 func (d dryRunner) handler(e *api.Endpoint) api.Handler {
-	if e.Method == http.MethodGet || !slices.Contains(dryRunPaths, strings.TrimPrefix(e.Pattern, "/api/")) {
-		return func(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-			return api.EndDryRun(w, r, "whether the operation is possible; only the access to it was checked")
-		}
-	}
-	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) (err error) {
 		defs := &sandbox.Definitions{Source: d.server.cfg.Definitions, Memory: d.server.gate.Memory, Turn: d.turn}
 		defer defs.Close()
+		defer func() { // a dependency that the sandbox lacks is nil, or has no routes
+			if cause := recover(); cause != nil {
+				d.server.cfg.Logger.Error("dry run failed", "route", e.Match, "error", cause, "stack", string(debug.Stack()))
+				err = api.NewError(http.StatusInternalServerError, "internal_server_error", "the dry run needs a component that its sandbox lacks; report this bug")
+			}
+		}()
 		routes := d.server.sandboxed(defs).assemble()
-		err := routes[slices.IndexFunc(routes, func(x api.Route) bool { return x.Match == e.Match })].Handler(w, r, p)
-		if errors.Is(err, errChecksPassed) {
+		switch err = routes[slices.IndexFunc(routes, func(x api.Route) bool { return x.Match == e.Match })].Handler(w, r, p); {
+		case errors.Is(err, errChecksPassed):
 			return api.Done(w, false)
-		}
-		if err != nil && defs.Err() != nil { // an import would blame each of its entries
+		case err != nil && defs.Err() != nil: // an import would blame each of its entries
 			return defs.Err()
 		}
 		return err
 	}
 }
 
-// sandboxed returns a Server for one dry run. Its audit log ends with it.
+// sandboxed returns a Server for one dry run. It has only the dependencies that are listed here. Its audit log ends with it.
 func (s *Server) sandboxed(defs *sandbox.Definitions) *Server {
-	cfg, rules := s.cfg, &s.cfg.Core
-	cfg.Definitions, cfg.Access = defs, &sandbox.Access{AccessReader: s.cfg.Access, Definitions: defs}
-	cfg.Queues, cfg.Replicas = dryQueues{s.queues}, dryReplicas{s.cfg.Replicas, s.cfg.Nodes}
-	cfg.Clients, cfg.Messages = dryClients{s.cfg.Clients}, dryMessages{s.cfg.Messages}
-	cfg.Logger = slog.New(slog.DiscardHandler)
-	// Without Core.Queues, a declaration does not restart the expiry of an existing queue.
-	cfg.Core = core.Config{Clock: rules.Clock, Lease: rules.Lease, InDoubt: rules.InDoubt, Memory: rules.Memory, RelaxedRedeclare: rules.RelaxedRedeclare}
-	return &Server{cfg: cfg}
+	live, rules := &s.cfg, &s.cfg.Core
+	return &Server{cfg: Config{
+		// Stand-ins. Without Core.Queues, a declaration does not restart the expiry of an existing queue.
+		Definitions: defs, Access: &sandbox.Access{AccessReader: live.Access, Definitions: defs}, Authenticator: struct{ Authenticator }{},
+		Queues: dryQueues{s.queues}, Replicas: dryReplicas{live.Replicas, live.Nodes}, Clients: dryClients{live.Clients},
+		Messages: dryMessages{live.Messages}, Logger: slog.New(slog.DiscardHandler),
+		Core: core.Config{Clock: rules.Clock, Lease: rules.Lease, InDoubt: rules.InDoubt, Memory: rules.Memory, RelaxedRedeclare: rules.RelaxedRedeclare},
+		// Live dependencies, and then settings. The dependency or its handler must check dryrun.Active before each change.
+		Nodes: live.Nodes, Health: live.Health, Balancer: live.Balancer, Moves: live.Moves, Dialer: live.Dialer, Workers: live.Workers,
+		Firehose: live.Firehose, StandbyOperator: live.StandbyOperator, StandbyLink: live.StandbyLink,
+		MQTT:         MQTT{Store: live.MQTT.Store, Exchange: live.MQTT.Exchange, RoutingKey: live.MQTT.RoutingKey},
+		Streams:      Streams{Tracking: live.Streams.Tracking, GiveUp: live.Streams.GiveUp, ClaimObjects: live.Streams.ClaimObjects, MaxPartitions: live.Streams.MaxPartitions},
+		Restrictions: live.Restrictions, Passwords: live.Passwords, ReviseQueues: live.ReviseQueues, MaxBodyBytes: live.MaxBodyBytes,
+		ClusterName: live.ClusterName, ClusterTags: live.ClusterTags, RabbitMQVersion: live.RabbitMQVersion, Timeout: live.Timeout,
+	}}
 }
 
 // dryQueues decides a purge or a deletion from the statistics of the queue's leader.
@@ -144,8 +114,12 @@ type dryClients struct{ Clients }
 
 func (dryClients) CloseConnection(context.Context, string, string) bool { return true }
 
-// dryMessages changes no scheduled message.
+// dryMessages changes no message.
 type dryMessages struct{ Messages }
+
+func (dryMessages) Operate(context.Context, queue.ID, leader.Operation) (leader.Operated, error) {
+	return leader.Operated{}, errChecksPassed
+}
 
 func (dryMessages) ChangeScheduled(context.Context, queue.ID, leader.ScheduleChange) (uint64, error) {
 	return 0, errChecksPassed

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,10 +10,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/sandbox"
 	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/dryrun"
+	"github.com/warrenmq/warren/internal/moveplan"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // exampleFields has a valid value for each field of a request body that a route needs.
@@ -39,6 +45,8 @@ func exampleRequest(e *api.Endpoint) *http.Request {
 	return httptest.NewRequest(e.Method, dryrun.Path(path), strings.NewReader("{"+strings.Join(fields, ",")+"}"))
 }
 
+const lacksComponent = "needs a component that its sandbox lacks"
+
 func TestNoDryRunChangesAnything(t *testing.T) {
 	w := newWorld(t)
 	_, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{
@@ -52,24 +60,26 @@ func TestNoDryRunChangesAnything(t *testing.T) {
 		{`PUT /api/permissions/%2F/u {"configure":"a","write":"","read":""}`, 201, ""}, {`PUT /api/global-parameters/x {"value":0}`, 201, ""},
 	})
 	w.clients, w.groups, w.streams.offsets = []Connection{{Name: "x", User: "u", VHost: "/"}}, []GroupPlan{{ID: 1}}, map[string]uint64{"x": 3}
+	realMoves := func() []moveplan.Request {
+		return slices.DeleteFunc(slices.Clone(w.server.cfg.Moves.(*fakeMoves).requests), func(r moveplan.Request) bool { return r.DryRun })
+	}
 	state := func() string {
 		return fmt.Sprint(w.top.AppendSnapshot(nil), w.users, w.limits, w.permissions, w.topics, w.closed, w.replicas.told, w.operated, w.maintained,
-			w.obeyed, w.forgot, w.rebalanced, w.streams.offsets, w.server.vhosts.traces("/"), w.server.cfg.Moves, strings.Count(w.log.String(), "msg=audit"))
+			w.obeyed, w.forgot, w.rebalanced, w.streams.offsets, w.server.vhosts.traces("/"), realMoves(), strings.Count(w.log.String(), "msg=audit"))
 	}
-	before, passed, unknown := state(), 0, slices.Clone(dryRunPaths)
+	before, passed := state(), 0
 	for _, e := range w.server.gate.Endpoints() {
-		unknown = slices.DeleteFunc(unknown, func(path string) bool { return "/api/"+path == e.Pattern && e.Method != http.MethodGet })
 		rec := httptest.NewRecorder()
 		w.server.Operator().ServeHTTP(rec, exampleRequest(&e))
 		if after := state(); after != before || rec.Header().Get(dryrun.Header) == "" {
 			t.Fatalf("%s %s: %d %v, and changed\n%s\nto\n%s", e.Method, e.Pattern, rec.Code, rec.Header(), before, after)
 		}
+		if strings.Contains(rec.Body.String(), lacksComponent) {
+			t.Errorf("%s %s: %s\n%s", e.Method, e.Pattern, rec.Body, &w.log)
+		}
 		if rec.Code < 300 && !strings.Contains(rec.Header().Get(dryrun.UncheckedHeader), "only the access") {
 			passed++
 		}
-	}
-	if len(unknown) > 0 {
-		t.Errorf("dryRunPaths lists %q, which are not served", unknown)
 	}
 	if passed < 50 {
 		t.Errorf("only %d dry runs have passed their handlers' checks, so the example requests are outdated", passed)
@@ -131,4 +141,123 @@ func TestDryRunsNeedTheQueuesLeaderOnlyIfTheRequestDoes(t *testing.T) {
 	declare(t, w, "q") // the leader of every second queue does not respond
 	const path = "DELETE /api/warren/dry-run/queues/%2F/q"
 	w.steps([]step{{path + "/contents", 503, "did not respond"}, {path + "?if-unused=true", 503, "did not respond"}, {path, 204, ""}})
+}
+
+// previewOnly is a cluster that fails the test unless it is asked for a preview.
+type previewOnly struct {
+	*fakeMoves
+	*fakeStandby
+	Balancer
+	QueueBalancer // only its previews are implemented
+	t             *testing.T
+}
+
+func (p previewOnly) expect(preview bool) {
+	if !preview {
+		p.t.Error("a dry run has requested the real operation")
+	}
+}
+
+func (p previewOnly) Move(ctx context.Context, vhost, name string, r moveplan.Request) (moveplan.Plan, error) {
+	if p.expect(r.DryRun); name == "stream" {
+		return moveplan.Plan{}, api.BadRequest("a stream cannot move")
+	}
+	return p.fakeMoves.Move(ctx, vhost, name, r)
+}
+
+// The previews of a standby call its peer, which must get the real requests.
+func (p previewOnly) Switchover(ctx context.Context, r standby.SwitchoverRequest) (standby.Status, error) {
+	p.expect(r.DryRun && !dryrun.Active(ctx))
+	return p.fakeStandby.Switchover(ctx, r)
+}
+
+func (p previewOnly) Failback(ctx context.Context, r standby.FailbackRequest, caller string) (standby.Failback, error) {
+	p.expect(r.DryRun && !dryrun.Active(ctx))
+	return p.fakeStandby.Failback(ctx, r, caller)
+}
+
+func (previewOnly) PreviewLeaders(map[uint64]GroupLoad, bool) map[uint64]string { return nil }
+
+func (previewOnly) PlanPacking(context.Context, func(*topology.Queue) bool) (map[queue.ID]uint64, error) {
+	return nil, nil
+}
+
+func TestThePrefixAndTheFieldRequestTheSameDryRun(t *testing.T) {
+	w := withDeadLetters(t)
+	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{
+		VHost: "/", Name: "stream", Durable: true, Group: 1, Arguments: topology.Arguments{"x-queue-type": "stream"},
+	}}); err != nil {
+		t.Fatal(err)
+	}
+	cluster := previewOnly{fakeMoves: new(fakeMoves), fakeStandby: new(fakeStandby), Balancer: &w.balancer, t: t}
+	w.server.cfg.Moves, w.server.cfg.StandbyOperator, w.server.cfg.Balancer = cluster, cluster, cluster
+	w.addUser("admin", "administrator", "/")
+	w.addUser("outsider", "management")
+	w.addUser("unpermitted", "management")
+	w.permissions = append(w.permissions, auth.Permission{User: "unpermitted", VHost: "/"})
+	const queues, exchange = "/api/warren/queues/%2F/", "POST /api/warren/exchanges/%2F/none/messages/"
+	tested := make(map[string]bool)
+	for _, c := range []struct {
+		request, fields string
+		code            int // for the administrator
+	}{
+		{"PUT " + queues + "q/move", `"node":"n1"`, 200},
+		{"PUT " + queues + "stream/move", `"node":"n1"`, 400},
+		{"POST " + queues + "q/messages/delete", `"filter":{}`, 200},
+		{"POST " + queues + "none/messages/delete", `"filter":{}`, 404},
+		{"POST " + queues + "q/messages/move", `"numbers":[1],"to":{"queue":"q"}`, 200},
+		{"POST " + queues + "q/messages/requeue", `"filter":{}`, 200},
+		{exchange + "delete", `"filter":{}`, 404},
+		{exchange + "move", `"filter":{},"to":{"queue":"q"}`, 404},
+		{exchange + "requeue", `"filter":{}`, 404},
+		{"POST /api/warren/rebalance", `"type":"all"`, 200},
+		{"POST /api/warren/rebalance", `"pack":true`, 200},
+		{"POST /api/warren/rebalance", `"type":"none"`, 400},
+		{"POST /api/standby/switchover", `"force":true`, 200},
+		{"POST /api/standby/failback", `"accept_loss":true`, 200},
+	} {
+		tested[strings.NewReplacer("%2F/q/", "{vhost}/{queue}/", "%2F/none/", "{vhost}/{exchange}/").Replace(c.request)] = true
+		prefixed := strings.Replace(c.request, "/api/", dryrun.Path("/api/"), 1) + " {" + c.fields
+		for _, user := range []string{"admin", "", "outsider", "unpermitted"} {
+			want := w.as(user, c.request+" {"+c.fields+`,"dry_run":true}`)
+			if user == "admin" && (want.Code != c.code || want.Header().Get(dryrun.Header) == "") || user != "admin" && want.Code < 400 {
+				t.Errorf("%s with the field, as %q: %d %s", c.request, user, want.Code, want.Body)
+			}
+			for _, request := range []string{prefixed + "}", prefixed + `,"dry_run":true}`, prefixed + `,"dry_run":false}`} {
+				if got := w.as(user, request); got.Code != want.Code || got.Body.String() != want.Body.String() {
+					t.Errorf("%s as %q: %d %s, but with the field %d %s", request, user, got.Code, got.Body, want.Code, want.Body)
+				}
+			}
+		}
+	}
+	w.steps([]step{{`POST /api/standby/failback {"Dry_Run":true}`, 200, "status"}})
+	if len(w.operated) > 0 || strings.Contains(w.log.String(), "msg=audit") {
+		t.Errorf("dry runs have made the operations %+v, or were audited:\n%s", w.operated, &w.log)
+	}
+	for _, e := range w.server.gate.Endpoints() {
+		if name := e.Method + " " + e.Pattern; strings.Contains(e.Body, "dry_run:") && !tested[name] {
+			t.Errorf("%s has the field dry_run, but no case in this test", name)
+		}
+	}
+}
+
+func TestDryRunFailsIfItsSandboxLacksADependency(t *testing.T) {
+	w := newWorld(t)
+	used := false
+	w.server.cfg.ForgetReplaced = func(context.Context, string, bool) (int, error) { used = true; return 1, nil }
+	if cfg := w.server.sandboxed(new(sandbox.Definitions)).cfg; cfg.Retirements != nil || cfg.Local != nil || cfg.Streams.Groups != nil {
+		t.Errorf("the sandbox has dependencies that it does not list: %+v", cfg)
+	}
+	runner := dryRunner{server: w.server, turn: make(chan struct{}, 1)}
+	for name, match := range map[string]string{
+		"an optional dependency": "DELETE /api/warren/nodes/{node}/replaced",
+		"a required dependency":  "POST /api/warren/nodes/{node}/log/rotation", // the request below skips its check of dryrun.Active
+		"a route":                "POST /api/none",
+	} {
+		handler := runner.handler(&api.Endpoint{Route: api.Route{Match: match}})
+		err := handler(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil), api.Params{"node": "n1"})
+		if err == nil || used || len(w.obeyed) > 0 {
+			t.Errorf("without %s: error %v, used %t, commands %v", name, err, used, w.obeyed)
+		}
+	}
 }

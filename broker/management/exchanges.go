@@ -38,12 +38,12 @@ func (s *exchangeAPI) routes() []api.Route {
 			Handler: s.getExchange, Query: "columns " + api.Sampling, Response: exchangeJSON{},
 		},
 		{
-			Match: "PUT /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
+			Match: "PUT /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.putExchange, Creates: true, Body: "type:string durable:boolean auto_delete:boolean internal:boolean arguments:object",
 		},
 		{
 			Match: "DELETE /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Result, Handler: s.deleteExchange, Query: "if-unused",
+			Cost: api.Result, DryRun: api.Sandboxed, Handler: s.deleteExchange, Query: "if-unused",
 		},
 	}
 }

@@ -13,7 +13,7 @@
 // The OpenAPI document is generated from the routes. For each request, api.Gate checks the login, the tag, the virtual host and the input,
 // waits for the read barrier, and calls the handler. Handlers return errors instead of writing them.
 //
-// A dry run passes the same checks, and then runs the same handler on a Server that has stand-ins for the cluster; see dry_runs.go.
+// A dry run passes the same checks. If its route is api.Sandboxed, the same handler then runs on a Server with stand-ins; see dry_runs.go.
 //
 // # Locks
 //

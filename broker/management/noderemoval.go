@@ -115,10 +115,10 @@ func (s *nodeRemovalAPI) routes() []api.Route {
 	const path = " /api/warren/nodes/{node}/removal"
 	return []api.Route{
 		{Match: "GET" + path, Tag: api.Administrator, Cost: api.Total, Unreserved: true, Handler: s.get, Response: nodeRemovalJSON{}},
-		{Match: "PUT" + path, Tag: api.Administrator, Cost: api.Total, Handler: s.start, Query: "delete_non_durable", Response: nodeRemovalJSON{}},
-		{Match: "DELETE" + path, Tag: api.Administrator, Handler: s.cancel},
+		{Match: "PUT" + path, Tag: api.Administrator, Cost: api.Total, DryRun: api.AccessOnly, Handler: s.start, Query: "delete_non_durable", Response: nodeRemovalJSON{}},
+		{Match: "DELETE" + path, Tag: api.Administrator, DryRun: api.AccessOnly, Handler: s.cancel},
 		// An older node would ignore a new parameter of DELETE /api/warren/nodes/{node}, and remove the node itself.
-		{Match: "DELETE /api/warren/nodes/{node}/replaced", Tag: api.Administrator, Handler: s.forgetDirectories, Query: "force", Response: forgottenJSON{}},
+		{Match: "DELETE /api/warren/nodes/{node}/replaced", Tag: api.Administrator, DryRun: api.AccessOnly, Handler: s.forgetDirectories, Query: "force", Response: forgottenJSON{}},
 	}
 }
 

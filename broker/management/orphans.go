@@ -25,7 +25,7 @@ type orphanAPI struct {
 func (s *orphanAPI) routes() []api.Route {
 	return []api.Route{{
 		Match: "POST /api/warren/orphans/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Cost: api.Total,
-		Handler: s.recover, Body: "id:string!",
+		DryRun: api.AccessOnly, Handler: s.recover, Body: "id:string!",
 	}}
 }
 

@@ -53,19 +53,19 @@ func (s *queueAPI) routes() []api.Route {
 			Cost: api.Result, Handler: s.getQueue, Query: "columns effective_settings " + api.Sampling, Response: queueJSON{},
 		},
 		{
-			Match: "PUT /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
+			Match: "PUT /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.putQueue, Creates: true, Body: "durable:boolean auto_delete:boolean arguments:object",
 		},
 		{
 			Match: "DELETE /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Result, Handler: s.deleteQueue, Query: "if-empty if-unused force",
+			Cost: api.Result, DryRun: api.Sandboxed, Handler: s.deleteQueue, Query: "if-empty if-unused force",
 		},
-		{Match: "DELETE /api/queues/{vhost}/{queue}/contents", Tag: api.Management, VHost: api.VHostAccess, Handler: s.purgeQueue},
-		{Match: "PUT /api/queues/{vhost}/{queue}/pause", Tag: api.Management, VHost: api.VHostAccess, Handler: s.pauseQueue(true)},
-		{Match: "PUT /api/queues/{vhost}/{queue}/resume", Tag: api.Management, VHost: api.VHostAccess, Handler: s.pauseQueue(false)},
+		{Match: "DELETE /api/queues/{vhost}/{queue}/contents", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.purgeQueue},
+		{Match: "PUT /api/queues/{vhost}/{queue}/pause", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.pauseQueue(true)},
+		{Match: "PUT /api/queues/{vhost}/{queue}/resume", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.pauseQueue(false)},
 		{
 			Match: "POST /api/queues/{vhost}/{queue}/actions", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.queueAction, Body: "action:string!",
+			DryRun: api.AccessOnly, Handler: s.queueAction, Body: "action:string!",
 		},
 		{
 			Match: "GET /api/users/{user}/queues", Tag: api.Management,

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -35,9 +36,9 @@ type rebalanceAPI struct {
 
 func (s *rebalanceAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "POST /api/rebalance/queues", Tag: api.Administrator, Cost: api.Total, Handler: s.rebalanceAll},
+		{Match: "POST /api/rebalance/queues", Tag: api.Administrator, Cost: api.Total, DryRun: api.AccessOnly, Handler: s.rebalanceAll},
 		{
-			Match: "POST /api/warren/rebalance", Tag: api.Administrator,
+			Match: "POST /api/warren/rebalance", Tag: api.Administrator, DryRun: api.Sandboxed,
 			Cost: api.Total, Handler: s.rebalanceSelected, Selects: true, Body: "type:string vhost_pattern:string queue_pattern:string pack:boolean dry_run:boolean",
 			Response: rebalanceJSON{},
 		},
@@ -166,16 +167,12 @@ func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request,
 		return err
 	}
 	x, reason := selectionIn(f)
-	if reason != "" {
-		return api.BadRequest(reason)
-	}
-	pack, notPack := f.Bool("pack")
-	dryRun, notDryRun := f.Bool("dry_run")
-	if reason := cmp.Or(notPack, notDryRun); reason != "" {
+	pack, notBoolean := f.Bool("pack")
+	if reason = cmp.Or(reason, notBoolean); reason != "" {
 		return api.BadRequest(reason)
 	}
 	var report rebalanceJSON
-	switch {
+	switch dryRun := dryrun.Active(r.Context()); {
 	case !pack && !dryRun:
 		report, err = s.rebalance(r, x)
 	case s.queues == nil:

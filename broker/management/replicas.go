@@ -32,29 +32,29 @@ func (s *replicaAPI) routes() []api.Route {
 		},
 		{
 			Match: "POST /api/queues/quorum/{vhost}/{queue}/replicas/add",
-			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed,
+			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed, DryRun: api.Sandboxed,
 			Cost: api.Total, Handler: s.changeReplicas("add", Replicas.AddReplica), Selects: true, Body: "node:string!",
 		},
 		{
 			Match: "DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete",
-			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed,
+			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed, DryRun: api.Sandboxed,
 			Cost: api.Total, Handler: s.changeReplicas("delete", Replicas.RemoveReplica), Selects: true, Body: "node:string!", Async: true,
 		},
 		{
 			Match: "PUT /api/queues/quorum/{vhost}/{queue}/leader", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.changeReplicas("lead", Replicas.Lead), Selects: true, Body: "node:string!",
+			DryRun: api.Sandboxed, Handler: s.changeReplicas("lead", Replicas.Lead), Selects: true, Body: "node:string!",
 		},
 		{
-			Match: "POST /api/queues/quorum/replicas/on/{node}/grow", Tag: api.Administrator, Closed: s.closed,
+			Match: "POST /api/queues/quorum/replicas/on/{node}/grow", Tag: api.Administrator, Closed: s.closed, DryRun: api.Sandboxed,
 			Cost: api.Total, Handler: s.growReplicas, Selects: true, Body: "vhost_pattern:string! queue_pattern:string! strategy:string!",
 		},
 		{
 			Match: "DELETE /api/queues/quorum/replicas/on/{node}/shrink", Tag: api.Administrator, Closed: s.closed,
-			Cost: api.Total, Handler: s.shrinkReplicas, Async: true,
+			Cost: api.Total, DryRun: api.Sandboxed, Handler: s.shrinkReplicas, Async: true,
 		},
 		{
 			Match: "POST /api/warren/replicas/grow", Tag: api.Administrator, Closed: s.closed,
-			Cost: api.Total, Handler: s.growToCount, Selects: true,
+			Cost: api.Total, DryRun: api.Sandboxed, Handler: s.growToCount, Selects: true,
 			Body: "count:integer! vhost_pattern:string! queue_pattern:string! strategy:string!",
 		},
 	}

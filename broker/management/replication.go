@@ -33,9 +33,9 @@ func (s *groupAPI) routes() []api.Route {
 			Match: "GET /api/warren/groups", Tag: api.Monitoring,
 			Cost: api.Total, Unreserved: true, Handler: s.listGroups, Query: api.Listing, Response: []groupJSON{},
 		},
-		{Match: "PUT /api/warren/groups/{group}/leader", Tag: api.Administrator, Handler: s.leadGroup, Selects: true, Body: "node:string!"},
+		{Match: "PUT /api/warren/groups/{group}/leader", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.leadGroup, Selects: true, Body: "node:string!"},
 		{Match: "GET /api/warren/recovery", Tag: api.Monitoring, Handler: s.listLost, Query: api.Listing, Response: []Remains{}},
-		{Match: "POST /api/warren/recovery/{group}", Tag: api.Administrator, Cost: api.Total, Handler: s.recoverGroup, Response: Remains{}},
+		{Match: "POST /api/warren/recovery/{group}", Tag: api.Administrator, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.recoverGroup, Response: Remains{}},
 	}
 }
 

@@ -118,7 +118,7 @@ func (s streamConnectionAPI) routes() []api.Route {
 			Cost: api.Total, Handler: s.list, Query: api.Listing + api.Sampling, Response: []Connection{},
 		},
 		{Match: "GET " + one, Tag: api.Management, VHost: api.AnyVHost, Handler: s.get, Query: api.Sampling, Response: Connection{}},
-		{Match: "DELETE " + one, Tag: api.Management, VHost: api.AnyVHost, Handler: s.delete, Query: "X-Reason"},
+		{Match: "DELETE " + one, Tag: api.Management, VHost: api.AnyVHost, DryRun: api.AccessOnly, Handler: s.delete, Query: "X-Reason"},
 	}
 }
 

@@ -36,11 +36,11 @@ func (s *vhostAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "PUT /api/warren/vhosts/{vhost}/tracing", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.switchTracing(true), Query: "node",
+			DryRun: api.Sandboxed, Handler: s.switchTracing(true), Query: "node",
 		},
 		{
 			Match: "DELETE /api/warren/vhosts/{vhost}/tracing", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.switchTracing(false), Query: "node",
+			DryRun: api.Sandboxed, Handler: s.switchTracing(false), Query: "node",
 		},
 		{
 			Match: "GET /api/vhosts", Tag: api.Management,
@@ -52,17 +52,17 @@ func (s *vhostAPI) routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.putVHost, Creates: true,
+			DryRun: api.Sandboxed, Handler: s.putVHost, Creates: true,
 			Body: "description:string tags:array|string default_queue_type:string protected_from_deletion:boolean tracing:boolean",
 		},
-		{Match: "DELETE /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess, Cost: api.Result, Handler: s.deleteVHost},
+		{Match: "DELETE /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess, Cost: api.Result, DryRun: api.Sandboxed, Handler: s.deleteVHost},
 		{
 			Match: "GET /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess,
 			Handler: s.vhostProtection, Response: protectionJSON{},
 		},
-		{Match: "POST /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.protectVHost(true)},
-		{Match: "DELETE /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.protectVHost(false)},
-		{Match: "POST /api/vhosts/{vhost}/start/{node}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.startVHost},
+		{Match: "POST /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.protectVHost(true)},
+		{Match: "DELETE /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.protectVHost(false)},
+		{Match: "POST /api/vhosts/{vhost}/start/{node}", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.AccessOnly, Handler: s.startVHost},
 	}
 }
 

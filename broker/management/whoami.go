@@ -25,15 +25,15 @@ type loginAPI struct {
 
 func (s *loginAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "POST /api/warren/authenticate", Tag: api.Administrator, Handler: s.tryLogin, Body: "username:string! password:string!"},
+		{Match: "POST /api/warren/authenticate", Tag: api.Administrator, DryRun: api.AccessOnly, Handler: s.tryLogin, Body: "username:string! password:string!"},
 		{Match: "GET /api/whoami", Tag: api.Management, Handler: s.whoami, Response: whoamiJSON{}},
 		{
 			Match: "POST /api/login", Tag: api.LoggingIn,
-			Handler: s.login,
-			Body:    "username:string password:string resource:string page_url:string code:string code_verifier:string",
-			Form:    "application/x-www-form-urlencoded", Response: loginJSON{},
+			DryRun: api.AccessOnly, Handler: s.login,
+			Body: "username:string password:string resource:string page_url:string code:string code_verifier:string",
+			Form: "application/x-www-form-urlencoded", Response: loginJSON{},
 		},
-		{Match: "DELETE /api/login", Tag: api.Management, Handler: s.logout},
+		{Match: "DELETE /api/login", Tag: api.Management, DryRun: api.AccessOnly, Handler: s.logout},
 		{Match: "GET /api/auth", Tag: api.Management, Handler: s.authSettings, Response: authJSON{}},
 	}
 }

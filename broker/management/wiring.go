@@ -26,7 +26,7 @@ import (
 // wire registers the routes of all resources.
 func (s *Server) wire() error {
 	routes := s.assemble()
-	s.gate.DryRun = dryRunner{server: s, turn: make(chan struct{}, 1)}.handler
+	s.gate.Sandbox = dryRunner{server: s, turn: make(chan struct{}, 1)}.handler
 	return s.gate.Register(routes)
 }
 

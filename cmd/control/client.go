@@ -207,7 +207,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 		return nil, 0, &Refusal{Code: http.StatusNotFound,
 			Reason: "this command works only over the node's control socket; run it on the node's machine, without --url"}
 	}
-	sent, dry := path, c.Dry != nil && method != http.MethodGet
+	sent, dry := path, c.Dry != nil && method != http.MethodGet && !dryrun.IsReadOnly(ctx)
 	if dry {
 		c.Dry(method, path)
 		if c.Unchecked == nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/health"
 )
 
@@ -65,9 +66,7 @@ type Credentials struct {
 
 // Authenticate checks credentials. If they are rejected, the error is a Refusal with the reason.
 func (c *Client) Authenticate(ctx context.Context, who Credentials) error {
-	reader := *c
-	reader.Dry = nil // the request changes nothing
-	return reader.Post(ctx, Path("warren", "authenticate"), who, nil)
+	return c.Post(dryrun.ReadOnly(ctx), Path("warren", "authenticate"), who, nil)
 }
 
 // Setting is one value from the node's startup configuration.

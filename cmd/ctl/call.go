@@ -64,8 +64,6 @@ func (c *call) printValue(text string) error {
 // wouldDo prints the result of a dry run. The given fields are added to JSON output.
 //
 // A dry run takes the path of its command, and control.Client turns each request that would change something into a check by the node.
-// Restore, switchover, failback, move_queue, rebalance, policies and the operations on selected messages have previews of their own, and
-// clear control.Client.Dry to request them.
 func (c *call) wouldDo(text string, fields row) error {
 	result := row{"result": "ok", "dry_run": true, "message": "Would " + text}
 	maps.Copy(result, fields)

@@ -30,6 +30,10 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		line += " because " + reason
 	}
 	if isDryRun(r) && f.answers[r.Method+" "+r.URL.EscapedPath()] == "" { // like an older release
+		if strings.Contains(line, `"dry_run":true`) { // 0.5.0 checks only the access
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
 		http.NotFound(w, r)
 		return
 	}

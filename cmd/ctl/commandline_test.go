@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -86,13 +85,8 @@ func TestDryRunsSendNoMutatingRequests(t *testing.T) {
 
 func readOnlyNode(t *testing.T) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		var body struct {
-			DryRun bool `json:"dry_run"`
-		}
-		checks := r.URL.Path == "/api/standby/failback" || strings.HasSuffix(r.URL.Path, "/move")
-		previews := checks && json.NewDecoder(r.Body).Decode(&body) == nil && body.DryRun
 		reads := r.Method == http.MethodGet || r.URL.Path == "/api/warren/authenticate"
-		if !reads && !previews && !isPolicyPreview(r) && !isDryRun(r) {
+		if !reads && !isPolicyPreview(r) && !isDryRun(r) {
 			t.Errorf("a dry run sent %s %s", r.Method, r.URL)
 		}
 		if r.URL.Query().Has("columns") {

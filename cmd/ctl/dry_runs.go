@@ -1,22 +1,30 @@
 package ctl
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
-// previewsOperations reports whether the node documents dry_run and through for an operation on messages. An older node may ignore them,
-// and change the messages.
-func previewsOperations(c *call) (bool, error) {
-	var api struct{ Paths map[string]json.RawMessage }
-	if err := c.node.Get(c.ctx, control.Path("warren", "openapi.json"), &api); err != nil && !isNotFound(err) {
-		return false, err
+// sendOrPreview sends a request to a route that has the field dry_run, which body must set if preview is set. A preview goes to the path of
+// dry runs, so that no release can perform it. Release 0.5.0 checks only the access there and responds without a body, but it knows the field.
+func (c *call) sendOrPreview(preview bool, method, path string, body, into any) error {
+	if !preview {
+		return c.node.Request(c.ctx, method, path, body, into)
 	}
-	return bytes.Contains(api.Paths["/api/warren/queues/{vhost}/{queue}/messages/delete"], []byte(`"dry_run"`)), nil
+	var response json.RawMessage
+	err := c.node.Request(dryrun.ReadOnly(c.ctx), method, dryrun.Path(path), body, &response)
+	if r, refused := errors.AsType[*control.Refusal](err); refused {
+		r.Path = path // for describeMissing
+	} else if err == nil && response == nil {
+		return c.node.Request(dryrun.ReadOnly(c.ctx), method, path, body, into)
+	}
+	return cmp.Or(err, json.Unmarshal(response, into))
 }
 
 // previewOnOlderNode counts the selected messages from their list, examining at most total.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -73,5 +74,31 @@ func TestDryRunOfAnUnknownRouteFails(t *testing.T) {
 	}))
 	if r := run(t, dir, "add_vhost", "v", "--dry-run"); r.code != exitUnavailable || !strings.Contains(r.err, noRoute) {
 		t.Errorf("got %+v, want %q", r, noRoute)
+	}
+}
+
+// Release 0.5.0 responds with 204 below the prefix, and earlier releases with 404. Only the former may get the field on the real path.
+func TestPreviewsUseTheFieldOnlyWithRelease050(t *testing.T) {
+	for _, c := range []struct{ args, method, path, response, output string }{
+		{"move_queue q n1", "PUT", "/api/warren/queues/%2F/q/move", `{"from_group":1,"to_group":2}`, "Would move the queue to queue group 2"},
+		{"delete_messages q", "POST", "/api/warren/queues/%2F/q/messages/delete", `{"done":2}`, "Would delete 2 messages"},
+		{"rebalance all --pack", "POST", "/api/warren/rebalance", `{"queues_to_move":3}`, "would move 3 of the queues"},
+		{"failback", "POST", "/api/standby/failback", `{"messages":3,"queues":1}`, "Would bring 3 message(s)"},
+		{"switchover", "POST", "/api/standby/switchover", `{"checks":[{"text":"all is well"}]}`, "all is well"},
+	} {
+		for _, prefixed := range []string{c.response, "204 ", `404 {"reason":"Not Found"}`} {
+			f := &fake{answers: map[string]string{
+				"GET /api/warren/queue-settings": "[]", "GET /api/queues/%2F/q": `{"messages":2}`, getStandby: followingJSON,
+				c.method + " " + c.path: c.response, c.method + " " + dryrun.Path(c.path): prefixed,
+			}}
+			r := run(t, f.serve(t), strings.Fields(c.args+" --dry-run")...)
+			i := slices.IndexFunc(f.asked, func(line string) bool { return strings.HasPrefix(line, c.method+" "+c.path) })
+			if (i >= 0) != (prefixed == "204 ") || (i >= 0 && !strings.Contains(f.asked[i], `"dry_run":true`)) {
+				t.Errorf("%s after the response %s: sent %q", c.args, prefixed, f.asked)
+			}
+			if !strings.HasPrefix(prefixed, "404") && (r.code != 0 || !strings.Contains(r.out+r.err, c.output)) {
+				t.Errorf("%s after the response %s: %+v, want %q", c.args, prefixed, r, c.output)
+			}
+		}
 	}
 }

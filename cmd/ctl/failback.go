@@ -36,7 +36,6 @@ func failbackCommand() *command {
 }
 
 func failback(c *call, request standby.FailbackRequest, yes bool) error {
-	c.node.Dry = nil // the preview is a POST request, and a dry run sends no other
 	preview, err := requestFailback(c, standby.FailbackRequest{DryRun: true})
 	if err != nil {
 		return err
@@ -99,7 +98,7 @@ func missingConsent(preview standby.Failback, request standby.FailbackRequest) s
 }
 
 func requestFailback(c *call, request standby.FailbackRequest) (report standby.Failback, err error) {
-	err = c.node.Post(c.ctx, standbyPath+"/failback", request, &report)
+	err = c.sendOrPreview(request.DryRun, http.MethodPost, standbyPath+"/failback", request, &report)
 	if refusedWith(err, http.StatusNotFound) != nil {
 		err = &failure{code: exitUnavailable, text: "This node runs a release without failback. Upgrade it, or " + standby.ManualFailback + "."}
 	}

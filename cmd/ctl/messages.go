@@ -286,13 +286,14 @@ func operate(c *call, what, pastTense, queue string, s selection, to map[string]
 	if err != nil {
 		return err
 	}
-	current := true
-	if c.dryRun || s.through > 0 || s.reason != "" || s.source != "" {
-		if current, err = previewsOperations(c); err != nil {
+	newOptions := s.through > 0 || s.reason != "" || s.source != "" // an older node may ignore them, and change too many messages
+	if c.dryRun || newOptions {
+		if err = probeRelease(c); err != nil && !isNotFound(err) {
 			return err
 		}
 	}
-	if !current && (s.through > 0 || s.reason != "" || s.source != "") {
+	current := err == nil
+	if !current && newOptions {
 		return &failure{code: exitUnavailable, text: "This node runs an older release, without --through, --death-reason and --death-queue. Upgrade the cluster first."}
 	}
 	if c.dryRun {
@@ -300,7 +301,6 @@ func operate(c *call, what, pastTense, queue string, s selection, to map[string]
 	}
 	var sum operated
 	if current {
-		c.node.Dry = nil // the node runs the checks of a dry run
 		sum, err = operateAll(c, what, queue, s, to, total)
 	} else {
 		sum, err = previewOnOlderNode(c, what, queue, s, total)
@@ -361,7 +361,7 @@ func operateOnce(c *call, what, queue string, s selection, to map[string]any, af
 	if c.dryRun {
 		body["dry_run"] = true
 	}
-	err = c.node.Post(c.ctx, messagesPath(c, queue, &s, what), body, &one)
+	err = c.sendOrPreview(c.dryRun, "POST", messagesPath(c, queue, &s, what), body, &one)
 	if s.emptyKey {
 		one.Next = page.Next
 	}

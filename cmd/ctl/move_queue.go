@@ -54,7 +54,7 @@ func movePath(c *call, queue string) string {
 }
 
 func moveFailure(c *call, err error, queue string) error {
-	if isMissing(err) && runsOlderRelease(c) {
+	if isMissing(err) && isNotFound(probeRelease(c)) {
 		return &failure{code: exitUnavailable, text: "This node runs an older release, which cannot move queues. Upgrade the cluster first."}
 	}
 	return replicaFailure(c, err, queue)
@@ -62,9 +62,8 @@ func moveFailure(c *call, err error, queue string) error {
 
 func moveQueue(c *call, queue string, request moveplan.Request, wait bool) error {
 	c.out.banner("Moving queue '%s' in vhost '%s' to node %s ...", queue, c.vhost, request.Node)
-	c.node.Dry = nil // the node runs the checks of a dry run
 	var plan moveplan.Plan
-	if err := c.node.Request(c.ctx, http.MethodPut, movePath(c, queue), request, &plan); err != nil {
+	if err := c.sendOrPreview(request.DryRun, http.MethodPut, movePath(c, queue), request, &plan); err != nil {
 		return moveFailure(c, err, queue)
 	}
 	for _, warning := range plan.Warnings {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 const policyPreviewHelp = "With --dry-run, the node checks the policy and changes nothing. It shows the queues and exchanges that the policy " +
@@ -40,11 +41,8 @@ func previewPolicy(c *call, path string, body any) (previewed bool, err error) {
 		return false, nil
 	}
 	var raw json.RawMessage
-	dry := c.node.Dry
-	c.node.Dry = nil // the preview is a POST request
-	err = c.node.Post(c.ctx, path, body, &raw)
-	c.node.Dry = dry
-	if isNotFound(err) && runsOlderRelease(c) {
+	err = c.node.Post(dryrun.ReadOnly(c.ctx), path, body, &raw)
+	if isNotFound(err) && isNotFound(probeRelease(c)) {
 		c.out.warn("this node is too old to preview a policy, so the change was not checked and its effect is unknown; upgrade the node")
 		return false, nil
 	}
@@ -62,10 +60,9 @@ func previewPolicy(c *call, path string, body any) (previewed bool, err error) {
 	return true, c.printWithNode(text, row{"result": "ok", "dry_run": true, "message": p.Removal.Summary, "preview": raw})
 }
 
-// runsOlderRelease reports whether the node runs release 0.4.0 or earlier, whose 404 does not say whether the route or the object is
-// missing. It requests a later route that names no object.
-func runsOlderRelease(c *call) bool {
-	return isNotFound(c.node.Get(c.ctx, control.Path("warren", "queue-settings"), new(json.RawMessage)))
+// probeRelease fails with 404 if the node runs release 0.4.0 or earlier. It requests a later route that names no object.
+func probeRelease(c *call) error {
+	return c.node.Get(c.ctx, control.Path("warren", "queue-settings"), new(json.RawMessage))
 }
 
 func (p *policyPreview) text(sets bool) string {

@@ -1,9 +1,7 @@
 package ctl
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -20,20 +18,18 @@ type packReport struct {
 	}
 }
 
-// rebalanceWithOptions serves --pack and --dry-run. It sends them only to a node that documents them, because an older node may ignore them
-// and really rebalance. For such a node, it leaves a dry run to the caller, which only prints its request.
+// rebalanceWithOptions serves --pack and --dry-run. It does not send them to an older node, which may ignore them and really rebalance. For
+// such a node, it leaves a dry run to the caller, which only prints its request.
 func rebalanceWithOptions(c *call, request map[string]any, pack bool) (handled bool, err error) {
-	var api struct{ Paths map[string]json.RawMessage }
-	if err := c.node.Get(c.ctx, control.Path("warren", "openapi.json"), &api); err != nil && !isNotFound(err) {
+	switch err := probeRelease(c); {
+	case isNotFound(err) && pack:
+		return false, &failure{code: exitUnavailable, text: "This node runs an older release, which cannot pack queues. Upgrade the cluster first."}
+	case isNotFound(err):
+		return false, nil
+	case err != nil:
 		return false, err
 	}
-	if !bytes.Contains(api.Paths["/api/warren/rebalance"], []byte(`"dry_run"`)) {
-		if pack {
-			return false, &failure{code: exitUnavailable, text: "This node runs an older release, which cannot pack queues. Upgrade the cluster first."}
-		}
-		return false, nil
-	}
-	request["pack"], request["dry_run"], c.node.Dry = pack, c.dryRun, nil
+	request["pack"], request["dry_run"] = pack, c.dryRun
 	if pack {
 		return true, packQueues(c, request)
 	}
@@ -42,7 +38,7 @@ func rebalanceWithOptions(c *call, request map[string]any, pack bool) (handled b
 
 func previewRebalance(c *call, request map[string]any) error {
 	var report rebalanced
-	if err := c.node.Post(c.ctx, control.Path("warren", "rebalance"), request, &report); err != nil {
+	if err := c.sendOrPreview(true, "POST", control.Path("warren", "rebalance"), request, &report); err != nil {
 		return err
 	}
 	c.out.banner("Dry run: a rebalance would give the nodes these numbers of queues.")
@@ -69,7 +65,7 @@ func packQueues(c *call, request map[string]any) error {
 	var report packReport
 	err := c.until(func() (bool, error) {
 		var next packReport
-		if err := c.node.Post(c.ctx, control.Path("warren", "rebalance"), request, &next); err != nil {
+		if err := c.sendOrPreview(c.dryRun, "POST", control.Path("warren", "rebalance"), request, &next); err != nil {
 			return false, err
 		}
 		report = next

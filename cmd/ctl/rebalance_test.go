@@ -89,7 +89,14 @@ func TestRebalanceWorksAgainstTheFirstRelease(t *testing.T) {
 func TestRebalanceSendsItsOptionsOnlyToANodeThatKnowsThem(t *testing.T) {
 	t.Parallel()
 	for args, code := range map[string]int{"--dry-run": 0, "--pack": exitUnavailable, "--pack --dry-run": exitUnavailable} {
-		if got := run(t, serve(t, readOnlyNode(t)), strings.Fields("rebalance all "+args)...); got.code != code {
+		older := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/api/warren/queue-settings" {
+				http.NotFound(w, r)
+			} else {
+				readOnlyNode(t)(w, r)
+			}
+		})
+		if got := run(t, serve(t, older), strings.Fields("rebalance all "+args)...); got.code != code {
 			t.Errorf("%s: %+v, want exit code %d", args, got, code)
 		}
 	}

@@ -85,7 +85,7 @@ func restoreFile(c *call, path, tempDir string, opts restore.Options) error {
 func restoreBackup(c *call, file io.ReadSeeker, size int64, opts restore.Options) error {
 	progress := restoreProgress{out: &c.out, size: size, terminal: isTerminal(c.out.stderr)}
 	opts.User, _ = c.node.Login()
-	opts.DryRun, c.node.Dry = c.dryRun, nil // let restore.Run handle the dry run: the client's dry-run mode would block the POST that checks the restore
+	opts.DryRun = c.dryRun
 	opts.Progress = progress.show
 	opts.Warn = func(text string) { progress.clear(); c.out.warn(text) }
 	result, err := restore.Run(c.ctx, c.node.Client, file, opts)

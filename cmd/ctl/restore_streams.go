@@ -91,7 +91,6 @@ type streamOutcome struct {
 }
 
 func restoreStreams(c *call, bucket streamBucket, selection streamplan.Selection, acceptLoss bool) error {
-	c.node.Dry = nil // restore.Run handles a dry run, and needs a POST to check the restore
 	var existing streamplan.Existing
 	if err := c.node.Get(c.ctx, control.Path("definitions"), &existing); err != nil {
 		return err

@@ -13,12 +13,9 @@ import (
 
 // switchoverChecks asks the node for the checks of a switchover, which changes nothing.
 func switchoverChecks(c *call) ([]standby.Check, error) {
-	dry := c.node.Dry
-	defer func() { c.node.Dry = dry }()
-	c.node.Dry = nil // the request is safe on a node without dry_run too, because that node refuses unknown fields
 	var s standby.Status
-	err := c.node.Post(c.ctx, standbyPath+"/switchover", standby.SwitchoverRequest{DryRun: true}, &s)
-	if refusedWith(err, http.StatusBadRequest) == nil {
+	err := c.sendOrPreview(true, http.MethodPost, standbyPath+"/switchover", standby.SwitchoverRequest{DryRun: true}, &s)
+	if refusedWith(err, http.StatusBadRequest) == nil && !isNotFound(err) {
 		return s.Checks, err
 	}
 	const reason = "This node runs an older release, which cannot check "

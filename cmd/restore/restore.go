@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -323,6 +324,9 @@ func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 // step runs a restore operation on the given queues and records their states. It sends a request even for an empty list, because the
 // request also makes the node check that the cluster level is high enough for the backup.
 func (r *run) step(ctx context.Context, operation string, queues []restore.Queue) (all restore.Report, err error) {
+	if operation == "check" {
+		ctx = dryrun.ReadOnly(ctx)
+	}
 	for more := true; more; more = len(queues) > 0 {
 		n := min(len(queues), restore.MaxQueues)
 		body, err := json.Marshal(restore.Request{Backup: restore.IDOf(&r.summary.Header), Level: r.summary.Header.Level, Queues: queues[:n]})

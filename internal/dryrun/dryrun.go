@@ -31,7 +31,8 @@ func Path(path string) string {
 	return p.dry + strings.TrimPrefix(path, p.actual)
 }
 
-type responseHeaderKey struct{}
+// modeKey is the context key of the response's header in a dry run. ReadOnly replaces the header with true.
+type modeKey struct{}
 
 // Begin returns r unless r is a dry run. Otherwise it returns the request to check, whose context is Active.
 func Begin(w http.ResponseWriter, r *http.Request) *http.Request {
@@ -39,8 +40,7 @@ func Begin(w http.ResponseWriter, r *http.Request) *http.Request {
 		if !strings.HasPrefix(cmp.Or(r.URL.RawPath, r.URL.EscapedPath()), p.dry) {
 			continue
 		}
-		w.Header().Set(Header, "true")
-		r = r.Clone(context.WithValue(r.Context(), responseHeaderKey{}, w.Header()))
+		r = r.Clone(Mark(r.Context(), w))
 		r.URL.Path = strings.Replace(r.URL.Path, p.dry, p.actual, 1)
 		r.URL.RawPath = strings.Replace(r.URL.RawPath, p.dry, p.actual, 1)
 		break
@@ -48,12 +48,24 @@ func Begin(w http.ResponseWriter, r *http.Request) *http.Request {
 	return r
 }
 
+// Mark returns an Active context for the request that w responds to.
+func Mark(ctx context.Context, w http.ResponseWriter) context.Context {
+	w.Header().Set(Header, "true")
+	return context.WithValue(ctx, modeKey{}, w.Header())
+}
+
 // Active reports whether ctx belongs to a dry run.
-func Active(ctx context.Context) bool { return ctx.Value(responseHeaderKey{}) != nil }
+func Active(ctx context.Context) bool { return ctx.Value(modeKey{}) != nil && !IsReadOnly(ctx) }
+
+// ReadOnly returns a context for requests that change nothing. It is not Active, so even a dry run sends them and gets their responses.
+func ReadOnly(ctx context.Context) context.Context { return context.WithValue(ctx, modeKey{}, true) }
+
+// IsReadOnly reports whether ctx is from ReadOnly.
+func IsReadOnly(ctx context.Context) bool { return ctx.Value(modeKey{}) == true }
 
 // Unchecked adds an UncheckedHeader to the response of a dry run. Call it on the handler's goroutine, before the response begins.
 func Unchecked(ctx context.Context, what string) {
-	if header, ok := ctx.Value(responseHeaderKey{}).(http.Header); ok && !slices.Contains(header.Values(UncheckedHeader), what) {
+	if header, ok := ctx.Value(modeKey{}).(http.Header); ok && !slices.Contains(header.Values(UncheckedHeader), what) {
 		header.Add(UncheckedHeader, what)
 	}
 }

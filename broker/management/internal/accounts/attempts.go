@@ -30,7 +30,7 @@ func (s *Attempts) Routes() []api.Route {
 			Match: "GET /api/auth/attempts/{node}/source", Tag: api.Monitoring,
 			Handler: s.listAttempts(nodequery.AttemptSources), Response: []attemptsJSON{},
 		},
-		{Match: "DELETE /api/auth/attempts/{node} /api/auth/attempts/{node}/source", Tag: api.Administrator, Handler: s.resetAttempts},
+		{Match: "DELETE /api/auth/attempts/{node} /api/auth/attempts/{node}/source", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.resetAttempts},
 	}
 }
 

@@ -30,9 +30,9 @@ func (s *Limits) Routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.changeVHostLimit, Creates: true, Body: "value:integer!",
+			DryRun: api.Sandboxed, Handler: s.changeVHostLimit, Creates: true, Body: "value:integer!",
 		},
-		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.changeVHostLimit},
+		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.changeVHostLimit},
 		{
 			Match: "GET /api/user-limits", Tag: api.Administrator,
 			Cost: api.Total, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},
@@ -41,8 +41,8 @@ func (s *Limits) Routes() []api.Route {
 			Match: "GET /api/user-limits/{user}", Tag: api.Owner, MustExist: true,
 			Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},
 		},
-		{Match: "PUT /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.changeUserLimit, Creates: true, Body: "value:integer!"},
-		{Match: "DELETE /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.changeUserLimit},
+		{Match: "PUT /api/user-limits/{user}/{name}", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.changeUserLimit, Creates: true, Body: "value:integer!"},
+		{Match: "DELETE /api/user-limits/{user}/{name}", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.changeUserLimit},
 	}
 }
 

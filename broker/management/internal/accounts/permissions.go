@@ -47,10 +47,10 @@ func (s *Permissions) Routes() []api.Route {
 			Handler: s.getPermission, Response: PermissionJSON{},
 		},
 		{
-			Match: "PUT /api/permissions/{vhost}/{user}", Tag: api.Administrator, VHost: api.VHostAccess,
+			Match: "PUT /api/permissions/{vhost}/{user}", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.putPermission, Creates: true, Body: "configure:string! write:string! read:string!",
 		},
-		{Match: "DELETE /api/permissions/{vhost}/{user}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.deletePermission},
+		{Match: "DELETE /api/permissions/{vhost}/{user}", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.deletePermission},
 		{
 			Match: "GET /api/topic-permissions/{vhost}/{user} /api/topic-permissions/{vhost}/{user}/{exchange}",
 			Tag:   api.Administrator, VHost: api.VHostAccess,
@@ -59,12 +59,12 @@ func (s *Permissions) Routes() []api.Route {
 		// As in RabbitMQ, a PUT takes the exchange name from the request body.
 		{
 			Match: "PUT /api/topic-permissions/{vhost}/{user} /api/topic-permissions/{vhost}/{user}/{exchange}",
-			Tag:   api.Administrator, VHost: api.VHostAccess,
+			Tag:   api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.putTopicPermission, Creates: true, Body: "exchange:string! write:string! read:string!",
 		},
 		{
 			Match: "DELETE /api/topic-permissions/{vhost}/{user} /api/topic-permissions/{vhost}/{user}/{exchange}",
-			Tag:   api.Administrator, VHost: api.VHostAccess, Handler: s.deleteTopicPermission,
+			Tag:   api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.deleteTopicPermission,
 		},
 	}
 }

@@ -34,14 +34,14 @@ func (s *Users) Routes() []api.Route {
 			Match: "GET /api/users/without-permissions", Tag: api.Administrator,
 			Cost: api.Total, Handler: s.usersWithoutPermissions, Query: api.Listing, Response: []UserJSON{},
 		},
-		{Match: "POST /api/users/bulk-delete", Tag: api.Administrator, Cost: api.Result, Handler: s.deleteUsers, Selects: true, Body: "users:array!"},
+		{Match: "POST /api/users/bulk-delete", Tag: api.Administrator, Cost: api.Result, DryRun: api.Sandboxed, Handler: s.deleteUsers, Selects: true, Body: "users:array!"},
 		{Match: "GET /api/users/{user}", Tag: api.Administrator, Handler: s.getUser, Response: UserJSON{}},
 		{
 			Match: "PUT /api/users/{user}", Tag: api.Administrator,
-			Handler: s.putUser, Creates: true,
+			DryRun: api.Sandboxed, Handler: s.putUser, Creates: true,
 			Body: "password:string password_hash:string hashing_algorithm:string tags:array|string! limits:object permissions:object",
 		},
-		{Match: "DELETE /api/users/{user}", Tag: api.Administrator, Cost: api.Result, Handler: s.deleteUser},
+		{Match: "DELETE /api/users/{user}", Tag: api.Administrator, Cost: api.Result, DryRun: api.Sandboxed, Handler: s.deleteUser},
 		{Match: "GET /api/auth/hash_password/{password}", Tag: api.Administrator, Handler: s.hashPassword, Response: map[string]string{}},
 	}
 }

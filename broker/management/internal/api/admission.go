@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 const (
@@ -26,6 +28,15 @@ type restartFunc func() (context.Context, time.Duration)
 func WithTimeLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	restart := restartFunc(func() (context.Context, time.Duration) { return ctx, limit })
 	return context.WithTimeout(context.WithValue(ctx, restartKey{}, restart), limit)
+}
+
+// markDryRun is like dryrun.Mark. It also marks the context from which a new time limit starts.
+func markDryRun(ctx context.Context, w http.ResponseWriter) context.Context {
+	if restart, limited := ctx.Value(restartKey{}).(restartFunc); limited {
+		unlimited, limit := restart()
+		ctx = context.WithValue(ctx, restartKey{}, restartFunc(func() (context.Context, time.Duration) { return dryrun.Mark(unlimited, w), limit }))
+	}
+	return dryrun.Mark(ctx, w)
 }
 
 // withNewTimeLimit starts the time limit of a request again, for one step of a longer response.

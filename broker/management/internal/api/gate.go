@@ -32,17 +32,16 @@ type Gate struct {
 	Admission      *admission.Window
 	Memory         Memory
 	Closed         func() (reason string, localUsers []string) // see checkOpen; may be nil
-	DryRun         func(*Endpoint) Handler                     // returns the handler for an endpoint's dry runs; if nil, there are none
+	Sandbox        func(*Endpoint) Handler                     // returns the handler for the dry runs of a Sandboxed route
 	Logger         *slog.Logger
 
 	router   router
-	dryRuns  router // has the same routes, with the handlers from DryRun
 	served   []Endpoint
 	refusals auth.Refusals
 	creating creations
 }
 
-// Register adds routes. It fails if a route does not set Tag or a required VHost check.
+// Register adds routes. It fails if a route does not set Tag, or a required VHost check or DryRun.
 func (s *Gate) Register(routes []Route) error {
 	for _, x := range routes {
 		method, patterns, _ := strings.Cut(x.Match, " ")
@@ -52,18 +51,10 @@ func (s *Gate) Register(routes []Route) error {
 				return err
 			}
 			s.served = append(s.served, e)
-			s.add(&s.router, e)
-			if dry := e; s.DryRun != nil {
-				dry.Handler = s.DryRun(&e)
-				s.add(&s.dryRuns, dry)
-			}
+			s.router.handle(method, pattern, func(w http.ResponseWriter, r *http.Request, p Params) error { return s.serve(&e, w, r, p) })
 		}
 	}
 	return nil
-}
-
-func (s *Gate) add(to *router, e Endpoint) {
-	to.handle(e.Method, e.Pattern, func(w http.ResponseWriter, r *http.Request, p Params) error { return s.serve(&e, w, r, p) })
 }
 
 // Endpoints returns the registered endpoints.
@@ -78,11 +69,7 @@ func (s *Gate) AllowedMethods(r *http.Request) string {
 }
 
 func (s *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	routes := &s.router
-	if dryrun.Active(r.Context()) {
-		routes = &s.dryRuns
-	}
-	if err := routes.serve(w, r); err != nil {
+	if err := s.router.serve(w, r); err != nil {
 		s.fail(w, err)
 	}
 }
@@ -118,7 +105,7 @@ func (s *Gate) serve(e *Endpoint, w http.ResponseWriter, r *http.Request, p Para
 	if err := s.checkOpen(e, p); err != nil {
 		return err
 	}
-	r, err = e.checkInput(&s.router, r)
+	r, err = e.checkInput(&s.router, w, r)
 	if err != nil && e.Tag <= LoggingIn { // the error quotes the query, and the client has not logged in
 		return BadRequest("the query string is malformed or has a parameter more than once; percent-encode its values, and give each parameter once")
 	}
@@ -178,7 +165,14 @@ func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Par
 	if e.Method == get && e.Cost != Constant && strings.Contains(e.Query, "columns") { // a list or an object, which is read in several steps
 		r = r.WithContext(unresponsive.Track(r.Context()))
 	}
-	return s.reserve(e, r, func(r *http.Request) error { return e.Handler(w, withWarnings(w, withTypoCheck(&e.Route, w, r)), p) })
+	handler := e.Handler
+	if dryrun.Active(r.Context()) {
+		if e.DryRun != Sandboxed {
+			return EndDryRun(w, r, "whether the operation is possible; only the access to it was checked")
+		}
+		handler = s.Sandbox(e)
+	}
+	return s.reserve(e, r, func(r *http.Request) error { return handler(w, withWarnings(w, withTypoCheck(&e.Route, w, r)), p) })
 }
 
 func (s *Gate) checkRestrictions(e *Endpoint, r *http.Request) error {

@@ -21,12 +21,12 @@ import (
 var harmlessParameters = strings.Fields("columns sort sort_reverse disable_stats enable_queue_totals auth _ " + Sampling)
 
 // checkInput rejects a request that the handler would misinterpret, such as a change with a query parameter that its route does not
-// declare. It returns the request with a normalized query, in which only array parameters have multiple values.
-func (x *Endpoint) checkInput(rt *router, r *http.Request) (*http.Request, error) {
+// declare. In the returned request, only array parameters have multiple values. That request is a dry run if its body sets dry_run.
+func (x *Endpoint) checkInput(rt *router, w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	query, reason := x.readQuery(r.URL.RawQuery)
 	reason = cmp.Or(checkLastSegment(rt, r), reason)
 	if reason == "" {
-		reason = x.checkBody(r)
+		r, reason = x.checkBody(w, r)
 	}
 	if reason != "" {
 		return nil, BadRequest(reason)
@@ -105,30 +105,36 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 // example, would really perform the operation.
 var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "numbers"}
 
-// checkBody validates the fields of a DELETE body, or of a body that selects an operation's targets (Route.Selects). The handler can still
-// read the body, and is responsible for reporting invalid JSON and missing fields.
-func (x *Endpoint) checkBody(r *http.Request) (reason string) {
-	if !x.Selects && x.Method != del {
-		return ""
+// checkBody validates the fields of a DELETE body, and of a body that selects an operation's targets (Route.Selects) or can request a dry
+// run. The handler can still read the body, and is responsible for reporting invalid JSON and missing fields.
+func (x *Endpoint) checkBody(w http.ResponseWriter, r *http.Request) (_ *http.Request, reason string) {
+	hasDryRun := strings.Contains(x.Body, "dry_run:")
+	if !x.Selects && x.Method != del && !hasDryRun {
+		return r, ""
 	}
 	raw, err := io.ReadAll(r.Body) // ServeHTTP limits the body size
 	if err != nil {
-		return "Exceeded HTTP request body size limit"
+		return r, "Exceeded HTTP request body size limit"
 	}
 	r.Body = io.NopCloser(bytes.NewReader(raw))
 	f, _ := spec.ParseObject(raw)
 	if len(f) == 0 {
-		return ""
+		return r, ""
 	}
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
 	if err := checkUniqueFields(d); err != nil {
-		return err.Error()
+		return r, err.Error()
 	}
 	if x.Method != del && x.Body == "" { // there are no declared fields to check against, so the handler must reject unknown fields itself
-		return ""
+		return r, ""
 	}
-	return x.checkFields(f)
+	for name := range f { // the standby's routes accept their fields in upper case too
+		if dry, invalid := f.Bool(name); hasDryRun && strings.EqualFold(name, "dry_run") && (dry || invalid != "") {
+			return r.WithContext(markDryRun(r.Context(), w)), cmp.Or(x.checkFields(f), invalid)
+		}
+	}
+	return r, x.checkFields(f)
 }
 
 func (x *Endpoint) checkFields(f spec.Object) (reason string) {

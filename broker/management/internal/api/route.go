@@ -22,6 +22,7 @@ type Route struct {
 	VHost     vhostCheck // required if a pattern has {vhost}
 	MustExist bool       // respond with 404 unless the virtual host and the user in the path exist
 	Closed    string     // if not "", the route is restricted to the control socket, and this text gives the reason
+	DryRun    dryRunMode // required unless the method is GET
 	Cost      Cost
 	// Unreserved exempts a read of Total cost from the Gate's reservation, because it needs little memory or charges the budget itself.
 	Unreserved bool
@@ -79,12 +80,23 @@ const (
 	AnyVHost                             // no check, because the caller can get the same data from the variant of the route that covers all vhosts
 )
 
+// dryRunMode specifies how a route serves a dry run. A client requests one with dryrun.Path, or with the field dry_run if Route.Body has it.
+type dryRunMode int
+
+// The values of Route.DryRun.
+const (
+	AccessOnly dryRunMode = iota + 1 // the dry run ends after the Gate's checks
+	Sandboxed                        // the handler runs too; each of its effects must go through a stand-in, or follow a check of dryrun.Active
+)
+
 func (e *Endpoint) validate() error {
 	switch {
 	case e.Tag == 0:
 		return fmt.Errorf("route %s %s declares no tag", e.Method, e.Pattern)
 	case e.Tag != Administrator && strings.Contains(e.Query+e.Body, "vhost"): // the Gate checks only a virtual host in the path
 		return fmt.Errorf("route %s %s takes a virtual host in its query or body, which only an administrator route may do", e.Method, e.Pattern)
+	case e.Method != get && e.DryRun == 0:
+		return fmt.Errorf("route %s %s declares no dry run", e.Method, e.Pattern)
 	case !strings.Contains(e.Pattern, "{vhost}"):
 	case e.VHost == 0:
 		return fmt.Errorf("route %s %s declares no virtual host check", e.Method, e.Pattern)

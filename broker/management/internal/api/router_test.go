@@ -80,6 +80,7 @@ func TestRouteWithoutAuthorizationChecksCannotBeRegistered(t *testing.T) {
 		"no virtual host check": {Match: "GET /api/things/{vhost}", Tag: Monitoring},
 		"needs a login":         {Match: "GET /api/things/{vhost}", Tag: Anyone, VHost: VHostAccess},
 		"in its query or body":  {Match: "GET /api/things", Tag: Monitoring, Query: "vhost"},
+		"no dry run":            {Match: "DELETE /api/things", Tag: Administrator},
 		"only an administrator": {Match: "POST /api/things", Tag: Policymaker, Body: "vhost_pattern:string"},
 	} {
 		var g Gate

@@ -53,26 +53,26 @@ func (s *API) Routes() []api.Route {
 		},
 		{
 			Match: "POST /api/bindings/{vhost}/e/{source}/q/{destination}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: toQueue.post, Body: "routing_key:string arguments:object",
+			DryRun: api.Sandboxed, Handler: toQueue.post, Body: "routing_key:string arguments:object",
 		},
 		{
 			Match: "GET /api/bindings/{vhost}/e/{source}/q/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: toQueue.get, Response: bindingJSON{},
 		},
-		{Match: "DELETE /api/bindings/{vhost}/e/{source}/q/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess, Handler: toQueue.del},
+		{Match: "DELETE /api/bindings/{vhost}/e/{source}/q/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: toQueue.del},
 		{
 			Match: "GET /api/bindings/{vhost}/e/{source}/e/{destination}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
 			Cost: api.Result, Handler: api.ListOf(toExchange.all), Query: api.Listing, Response: []bindingJSON{},
 		},
 		{
 			Match: "POST /api/bindings/{vhost}/e/{source}/e/{destination}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: toExchange.post, Body: "routing_key:string arguments:object",
+			DryRun: api.Sandboxed, Handler: toExchange.post, Body: "routing_key:string arguments:object",
 		},
 		{
 			Match: "GET /api/bindings/{vhost}/e/{source}/e/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: toExchange.get, Response: bindingJSON{},
 		},
-		{Match: "DELETE /api/bindings/{vhost}/e/{source}/e/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess, Handler: toExchange.del},
+		{Match: "DELETE /api/bindings/{vhost}/e/{source}/e/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: toExchange.del},
 	}
 }
 

@@ -21,7 +21,7 @@ func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{Match: "GET /api/version", Tag: api.Management, Handler: s.getVersion, Response: ""},
 		{Match: "GET /api/feature-flags", Tag: api.Management, Handler: s.featureFlags, Query: api.Listing, Response: []featureJSON{}},
-		{Match: "PUT /api/feature-flags/{name}/enable", Tag: api.Administrator, Handler: s.enableFeature},
+		{Match: "PUT /api/feature-flags/{name}/enable", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.enableFeature},
 		{
 			Match: "GET /api/deprecated-features", Tag: api.Management,
 			Handler: s.deprecatedFeatures(false), Query: api.Listing, Response: []deprecatedJSON{},

@@ -38,11 +38,11 @@ func (s *API) Routes() []api.Route {
 			Match: "GET /api/shovels/vhost/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
 			Handler: ofShovel(s.Params.Get), Response: parameters.ParameterJSON{},
 		},
-		{Match: "DELETE /api/shovels/vhost/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: ofShovel(s.deleteShovel)},
-		{Match: "DELETE /api/shovels/vhost/{vhost}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartShovel},
+		{Match: "DELETE /api/shovels/vhost/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: ofShovel(s.deleteShovel)},
+		{Match: "DELETE /api/shovels/vhost/{vhost}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.restartShovel},
 		{
 			Match: "DELETE /api/federation-links/vhost/{vhost}/{id}/{node}/restart", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Cost: api.Total, Handler: s.restartFederationLink,
+			Cost: api.Total, DryRun: api.Sandboxed, Handler: s.restartFederationLink,
 		},
 		{
 			Match: "GET /api/warren/links /api/warren/links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
@@ -56,22 +56,22 @@ func (s *API) Routes() []api.Route {
 			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
 			MustExist: true, Cost: api.Total, Handler: s.listDownFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
 		},
-		{Match: "DELETE /api/warren/links/{vhost}/{kind}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartLink},
+		{Match: "DELETE /api/warren/links/{vhost}/{kind}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, DryRun: api.AccessOnly, Handler: s.restartLink},
 		{
 			Match: "PUT /api/shovels/vhost/{vhost}/{name}/pause", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Handler: s.pauseLink(topology.ShovelComponent, true, "shovel.paused"),
+			DryRun: api.Sandboxed, Handler: s.pauseLink(topology.ShovelComponent, true, "shovel.paused"),
 		},
 		{
 			Match: "PUT /api/shovels/vhost/{vhost}/{name}/resume", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Handler: s.pauseLink(topology.ShovelComponent, false, "shovel.resumed"),
+			DryRun: api.Sandboxed, Handler: s.pauseLink(topology.ShovelComponent, false, "shovel.resumed"),
 		},
 		{
 			Match: "PUT /api/federation-upstreams/{vhost}/{name}/pause", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Handler: s.pauseLink(topology.UpstreamComponent, true, "federation.upstream.paused"),
+			DryRun: api.Sandboxed, Handler: s.pauseLink(topology.UpstreamComponent, true, "federation.upstream.paused"),
 		},
 		{
 			Match: "PUT /api/federation-upstreams/{vhost}/{name}/resume", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Handler: s.pauseLink(topology.UpstreamComponent, false, "federation.upstream.resumed"),
+			DryRun: api.Sandboxed, Handler: s.pauseLink(topology.UpstreamComponent, false, "federation.upstream.resumed"),
 		},
 	}
 }

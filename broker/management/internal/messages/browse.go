@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -44,17 +45,17 @@ func (s *Browser) Routes() []api.Route {
 		},
 		{
 			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/delete /api/warren/exchanges/{vhost}/{exchange}/messages/delete",
-			Tag:   api.Management, VHost: api.VHostAccess,
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.operateMessages("delete"), Selects: true, Body: operateBody, Response: operatedJSON{},
 		},
 		{
 			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/move /api/warren/exchanges/{vhost}/{exchange}/messages/move",
-			Tag:   api.Management, VHost: api.VHostAccess,
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.operateMessages("move"), Selects: true, Body: operateBody + " to:object", Response: operatedJSON{},
 		},
 		{
 			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/requeue /api/warren/exchanges/{vhost}/{exchange}/messages/requeue",
-			Tag:   api.Management, VHost: api.VHostAccess,
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.operateMessages("requeue"), Selects: true, Body: operateBody, Response: operatedJSON{},
 		},
 		{
@@ -64,21 +65,21 @@ func (s *Browser) Routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/queues/{vhost}/{queue}/scheduled/{message_id} /api/queues/{vhost}/{queue}/scheduled/number/{number}",
-			Tag:   api.Management, VHost: api.VHostAccess,
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.changeScheduled, Selects: true, Body: "deliver_at:integer!", Response: map[string]uint64{},
 		},
 		{
 			Match: "DELETE /api/queues/{vhost}/{queue}/scheduled/{message_id} /api/queues/{vhost}/{queue}/scheduled/number/{number}",
-			Tag:   api.Management, VHost: api.VHostAccess, Handler: s.changeScheduled, Response: map[string]uint64{},
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.changeScheduled, Response: map[string]uint64{},
 		},
 		{
 			Match: "PUT /api/exchanges/{vhost}/{exchange}/scheduled/{message_id} /api/exchanges/{vhost}/{exchange}/scheduled/number/{number}",
-			Tag:   api.Management, VHost: api.VHostAccess,
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.changeScheduled, Selects: true, Body: "deliver_at:integer!", Response: map[string]uint64{},
 		},
 		{
 			Match: "DELETE /api/exchanges/{vhost}/{exchange}/scheduled/{message_id} /api/exchanges/{vhost}/{exchange}/scheduled/number/{number}",
-			Tag:   api.Management, VHost: api.VHostAccess, Handler: s.changeScheduled, Response: map[string]uint64{},
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.changeScheduled, Response: map[string]uint64{},
 		},
 	}
 }
@@ -292,8 +293,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 		}
 		o, reason := operationOf(f)
 		search, invalid := searchOf(f)
-		dryRun, notBoolean := f.Bool("dry_run")
-		if reason = cmp.Or(reason, invalid, notBoolean); reason == "" {
+		if reason = cmp.Or(reason, invalid); reason == "" {
 			switch what {
 			case "move":
 				o.To, reason = destinationOf(f)
@@ -312,7 +312,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 				return err
 			}
 		}
-		if dryRun {
+		if dryrun.Active(r.Context()) {
 			return s.preview(w, r, &q, o, search)
 		}
 		var more, held uint64

@@ -29,7 +29,7 @@ const editBody = "number:integer! published_at:integer! payload:string payload_e
 func (s *Editor) Routes() []api.Route {
 	return []api.Route{{
 		Match: "POST /api/warren/queues/{vhost}/{queue}/messages/edit", Tag: api.Management, VHost: api.VHostAccess,
-		Handler: s.Client.withMemory(s.requeueEdited), Body: editBody, Response: editedJSON{},
+		DryRun: api.AccessOnly, Handler: s.Client.withMemory(s.requeueEdited), Body: editBody, Response: editedJSON{},
 	}}
 }
 

@@ -39,14 +39,14 @@ type Client struct {
 func (s *Client) Routes() []api.Route {
 	return []api.Route{
 		{
-			Match: "POST /api/queues/{vhost}/{queue}/get", Tag: api.Management, VHost: api.VHostAccess,
+			Match: "POST /api/queues/{vhost}/{queue}/get", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.AccessOnly,
 			Handler: s.getMessages, Selects: true, Body: "ackmode:string! count:integer! encoding:string! truncate:integer",
 			Response: []gotten{},
 		},
 		// The path with an empty segment is for the default exchange.
 		{
 			Match: "POST /api/exchanges/{vhost}/{exchange}/publish /api/exchanges/{vhost}//publish",
-			Tag:   api.Management, VHost: api.VHostAccess,
+			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.withMemory(s.publishMessage), Body: "routing_key:string! properties:object! payload:string! payload_encoding:string!",
 			Nested: map[string]string{"properties": propertyNames}, Response: map[string]bool{},
 		},

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/moveplan"
 )
 
@@ -34,12 +35,12 @@ func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "PUT /api/warren/queues/{vhost}/{queue}/move", Tag: api.Administrator, VHost: api.VHostAccess, Closed: s.Closed,
-			Cost: api.Total, Handler: s.move, Selects: true, Response: moveplan.Plan{},
+			Cost: api.Total, DryRun: api.Sandboxed, Handler: s.move, Selects: true, Response: moveplan.Plan{},
 			Body: "node:string! group:integer replicas:integer separate:boolean dry_run:boolean",
 		},
 		{
 			Match: "DELETE /api/warren/queues/{vhost}/{queue}/move", Tag: api.Administrator, VHost: api.VHostAccess, Closed: s.Closed,
-			Cost: api.Constant, Handler: s.cancel,
+			Cost: api.Constant, DryRun: api.AccessOnly, Handler: s.cancel,
 		},
 		{Match: "GET /api/warren/moves", Tag: api.Management, Cost: api.Result, Handler: s.list, Response: []moveJSON{}},
 	}
@@ -61,17 +62,15 @@ func (s *API) move(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	case s.Operator == nil:
 		return errNoOperator
 	}
-	request.Node = s.ResolveNode(request.Node)
+	request.Node, request.DryRun = s.ResolveNode(request.Node), dryrun.Active(r.Context())
 	ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
 	defer cancel()
 	plan, err := s.Operator.Move(ctx, q.VHost, q.Name, request)
 	if err != nil {
 		return err
 	}
-	if !request.DryRun {
-		s.Audit.Record(r, "queue.move", "vhost", q.VHost, "queue", q.Name, "node", plan.Node,
-			"from_group", plan.From, "to_group", plan.To, "replicas", len(plan.Members))
-	}
+	s.Audit.Record(r, "queue.move", "vhost", q.VHost, "queue", q.Name, "node", plan.Node,
+		"from_group", plan.From, "to_group", plan.To, "replicas", len(plan.Members))
 	return api.Reply(w, plan)
 }
 
@@ -88,13 +87,9 @@ func readRequest(f spec.Object) (r moveplan.Request, reason string) {
 	group, _ := f.Int("group")
 	replicas, _ := f.Int("replicas")
 	r.Group, r.Replicas = uint64(group), int(replicas)
-	if r.Separate, reason = f.Bool("separate"); reason != "" {
-		return r, reason
-	}
-	if r.Separate && r.Group != 0 {
+	if r.Separate, reason = f.Bool("separate"); r.Separate && r.Group != 0 {
 		return r, "give either group or separate"
 	}
-	r.DryRun, reason = f.Bool("dry_run")
 	return r, reason
 }
 

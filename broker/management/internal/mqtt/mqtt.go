@@ -46,14 +46,14 @@ func (s *API) Routes() []api.Route {
 			Match: "GET /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: s.getRetained, Query: "columns", Response: retainedJSON{},
 		},
-		{Match: "DELETE /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.deleteRetained},
+		{Match: "DELETE /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.deleteRetained},
 		{
 			Match: "GET /api/warren/mqtt/sessions/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
 			Cost: api.Total, Handler: api.ListOf(s.mqttSessions), Query: api.Listing, Response: []mqttSessionJSON{},
 		},
 		{
 			Match: "DELETE /api/warren/mqtt/sessions/{vhost}/{client_id}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: s.deleteMQTTSession,
+			DryRun: api.Sandboxed, Handler: s.deleteMQTTSession,
 		},
 	}
 }

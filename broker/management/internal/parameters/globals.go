@@ -25,14 +25,14 @@ type Globals struct {
 func (s *Globals) Routes() []api.Route {
 	return []api.Route{
 		{Match: "GET /api/cluster-name", Tag: api.Management, Handler: s.getClusterName, Response: map[string]string{}},
-		{Match: "PUT /api/cluster-name", Tag: api.Administrator, Handler: s.putClusterName, Body: "name:string!"},
+		{Match: "PUT /api/cluster-name", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.putClusterName, Body: "name:string!"},
 		{
 			Match: "GET /api/global-parameters", Tag: api.Policymaker,
 			Cost: api.Total, Handler: api.ListOf(s.globals), Query: api.Listing, Response: []GlobalJSON{},
 		},
 		{Match: "GET /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.getGlobal, Response: GlobalJSON{}},
-		{Match: "PUT /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.putGlobal, Creates: true, Body: "value:any!"},
-		{Match: "DELETE /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.deleteGlobal},
+		{Match: "PUT /api/global-parameters/{name}", Tag: api.Policymaker, DryRun: api.Sandboxed, Handler: s.putGlobal, Creates: true, Body: "value:any!"},
+		{Match: "DELETE /api/global-parameters/{name}", Tag: api.Policymaker, DryRun: api.Sandboxed, Handler: s.deleteGlobal},
 	}
 }
 

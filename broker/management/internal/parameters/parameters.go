@@ -39,9 +39,9 @@ func (s *Runtime) Routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Handler: s.putParameter, Creates: true, Body: "value:any!",
+			DryRun: api.Sandboxed, Handler: s.putParameter, Creates: true, Body: "value:any!",
 		},
-		{Match: "DELETE /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.Delete},
+		{Match: "DELETE /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.Delete},
 	}
 }
 

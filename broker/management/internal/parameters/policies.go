@@ -43,10 +43,10 @@ func (s *Policies) changeRoutes() (set, del api.Route) {
 		tag = api.Administrator
 	}
 	set = api.Route{
-		Match: "PUT " + s.onePath(), Tag: tag, VHost: api.VHostAccess, Closed: s.Closed,
+		Match: "PUT " + s.onePath(), Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, DryRun: api.Sandboxed,
 		Cost: api.Total, Handler: s.put, Creates: true, Body: "pattern:string! definition:object! priority:integer apply-to:string",
 	}
-	return set, api.Route{Match: "DELETE " + s.onePath(), Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Cost: api.Total, Handler: s.del}
+	return set, api.Route{Match: "DELETE " + s.onePath(), Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.del}
 }
 
 func (s *Policies) path() string {

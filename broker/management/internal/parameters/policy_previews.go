@@ -29,7 +29,7 @@ func (s *PolicyPreviews) Routes() []api.Route {
 	set, del := s.Policies.changeRoutes()
 	set.Match, set.Handler, set.Creates = "POST "+s.Policies.onePath()+"/preview", s.previewSet, false
 	del.Match, del.Handler = "POST "+s.Policies.onePath()+"/delete-preview", s.previewDelete
-	set.Response, del.Response = policyeffect.PolicyPreview{}, policyeffect.PolicyPreview{}
+	set.Response, del.Response, set.DryRun, del.DryRun = policyeffect.PolicyPreview{}, policyeffect.PolicyPreview{}, api.AccessOnly, api.AccessOnly
 	return []api.Route{set, del}
 }
 

@@ -30,23 +30,23 @@ func (s *Commands) Routes() []api.Route {
 	return []api.Route{
 		{Match: "GET /api/standby", Tag: api.Monitoring, Handler: s.status, Response: status},
 		{
-			Match: "PUT /api/standby", Tag: admin, Cost: api.Total, Handler: s.follow, Response: status,
+			Match: "PUT /api/standby", Tag: admin, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.follow, Response: status,
 			Body: "urls:array! user:string! password:string! ca_cert:string own_urls:array own_ca_cert:string " +
 				"allow_plaintext:boolean overwrite:boolean max_lag_seconds:number",
 		},
-		{Match: "DELETE /api/standby", Tag: admin, Handler: s.forget, Query: "former", Response: status},
+		{Match: "DELETE /api/standby", Tag: admin, DryRun: api.Sandboxed, Handler: s.forget, Query: "former", Response: status},
 		{
-			Match: "POST /api/standby/switchover", Tag: admin, Cost: api.Total, Handler: s.switchover, Response: status,
+			Match: "POST /api/standby/switchover", Tag: admin, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.switchover, Response: status,
 			Body: "timeout_seconds:number dry_run:boolean force:boolean",
 		},
-		{Match: "DELETE /api/standby/switchover", Tag: admin, Handler: s.abort, Response: status},
-		{Match: "POST /api/standby/promote", Tag: admin, Cost: api.Total, Handler: s.promote, Response: status, Body: "force:boolean allow_incomplete:boolean"},
+		{Match: "DELETE /api/standby/switchover", Tag: admin, DryRun: api.AccessOnly, Handler: s.abort, Response: status},
+		{Match: "POST /api/standby/promote", Tag: admin, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.promote, Response: status, Body: "force:boolean allow_incomplete:boolean"},
 		{
-			Match: "POST /api/standby/failback", Tag: admin, Cost: api.Total, Handler: s.failback, Response: standby.Failback{},
+			Match: "POST /api/standby/failback", Tag: admin, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.failback, Response: standby.Failback{},
 			Body: "dry_run:boolean accept_loss:boolean",
 		},
-		{Match: "PUT /api/standby/max-lag/suspension", Tag: admin, Cost: api.Constant, Handler: s.suspendMaxLag, Response: status},
-		{Match: "DELETE /api/standby/max-lag/suspension", Tag: admin, Cost: api.Constant, Handler: s.resumeMaxLag, Response: status},
+		{Match: "PUT /api/standby/max-lag/suspension", Tag: admin, Cost: api.Constant, DryRun: api.Sandboxed, Handler: s.suspendMaxLag, Response: status},
+		{Match: "DELETE /api/standby/max-lag/suspension", Tag: admin, Cost: api.Constant, DryRun: api.Sandboxed, Handler: s.resumeMaxLag, Response: status},
 	}
 }
 
@@ -88,13 +88,8 @@ func (s *Commands) switchover(w http.ResponseWriter, r *http.Request, _ api.Para
 	if err := parse(r, &request); err != nil {
 		return err
 	}
-	status, err := s.Operator.Switchover(api.LiftLimits(w, r), request)
-	switch {
-	case request.DryRun && err != nil:
-		return toHTTP(err)
-	case request.DryRun: // changes nothing, so it is not audited
-		return api.Reply(w, status)
-	}
+	ctx := previewing(api.LiftLimits(w, r), &request.DryRun)
+	status, err := s.Operator.Switchover(ctx, request)
 	return s.finish(w, r, status, err, "standby.switchover", "force", request.Force)
 }
 

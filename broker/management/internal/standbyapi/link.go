@@ -24,12 +24,14 @@ func LinkRoutes(link standby.Link) (routes []api.Route) {
 		return nil
 	}
 	for _, name := range []string{standby.CallPair, standby.CallExchange, standby.CallRound, standby.CallPositions, standby.CallFailback} {
-		cost := api.Total // pairing reads the queues of every group, to find the lowest queue ID in use
+		cost, dryRun := api.Total, api.AccessOnly // pairing reads the queues of every group, to find the lowest queue ID in use
 		if name == standby.CallExchange {
 			cost = api.Constant
+		} else if name == standby.CallPair {
+			dryRun = api.Sandboxed
 		}
 		routes = append(routes, api.Route{
-			Match: "POST " + standby.LinkPath + name, Tag: api.Standby, Cost: cost, Media: standby.MediaType, Response: "",
+			Match: "POST " + standby.LinkPath + name, Tag: api.Standby, Cost: cost, DryRun: dryRun, Media: standby.MediaType, Response: "",
 			Handler: func(w http.ResponseWriter, r *http.Request, _ api.Params) error { return serve(link, name, w, r) },
 		})
 	}

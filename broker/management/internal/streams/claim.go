@@ -18,7 +18,7 @@ type Claim struct {
 
 // Routes returns the route table.
 func (s *Claim) Routes() []api.Route {
-	return []api.Route{{Match: "POST /api/warren/object-store/claim", Tag: api.Administrator, Cost: api.Constant, Handler: s.take}}
+	return []api.Route{{Match: "POST /api/warren/object-store/claim", Tag: api.Administrator, Cost: api.Constant, DryRun: api.Sandboxed, Handler: s.take}}
 }
 
 func (s *Claim) take(w http.ResponseWriter, r *http.Request, _ api.Params) error {

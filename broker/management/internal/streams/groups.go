@@ -34,7 +34,7 @@ func (s *Groups) Routes() []api.Route {
 			Match: "GET /api/warren/streams/{vhost}/{queue}/groups", Tag: api.Monitoring, VHost: api.VHostAccess,
 			MustExist: true, Cost: api.Total, Handler: s.listOfStream, Query: api.Listing, Response: []Group{},
 		},
-		{Match: "POST /api/warren/streams/{vhost}/{queue}/groups/{name}/activate", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.activate},
+		{Match: "POST /api/warren/streams/{vhost}/{queue}/groups/{name}/activate", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.activate},
 	}
 }
 

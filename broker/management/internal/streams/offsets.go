@@ -39,8 +39,8 @@ func (s *Offsets) Routes() []api.Route {
 			Handler: s.tracking, Query: "type", Response: tracking{},
 		},
 		{Match: "GET " + offsets, Tag: api.Management, VHost: api.VHostAccess, Handler: s.list, Query: api.Listing, Response: []NamedConsumer{}},
-		{Match: "PUT " + offsets + "/{name}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.set, Body: "offset:integer!", Selects: true},
-		{Match: "DELETE " + offsets + "/{name}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.delete},
+		{Match: "PUT " + offsets + "/{name}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.set, Body: "offset:integer!", Selects: true},
+		{Match: "DELETE " + offsets + "/{name}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.delete},
 	}
 }
 

@@ -29,12 +29,12 @@ func (s *SuperStreams) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "PUT /api/stream/super-streams/{vhost}/{name}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.create, Body: "partitions:integer binding-keys:string arguments:object",
+			DryRun: api.Sandboxed, Handler: s.create, Body: "partitions:integer binding-keys:string arguments:object",
 		},
 		// Deleting a stream wakes every connection of the stream protocol.
 		{
 			Match: "DELETE /api/warren/super-streams/{vhost}/{name}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Cost: api.Total, Handler: s.delete,
+			Cost: api.Total, DryRun: api.Sandboxed, Handler: s.delete,
 		},
 	}
 }

@@ -28,7 +28,7 @@ func (s *Unavailable) Routes() []api.Route {
 		{Match: "GET " + path, Tag: api.Monitoring, VHost: api.VHostAccess, Handler: s.serve, Response: []health.UnavailableFile{}},
 		{
 			Match: "POST " + path + "/give-up", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.serve, Response: []health.UnavailableFile{},
+			DryRun: api.Sandboxed, Handler: s.serve, Response: []health.UnavailableFile{},
 		},
 	}
 }

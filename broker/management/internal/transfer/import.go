@@ -39,11 +39,11 @@ func (s *Import) Routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "POST /api/definitions /api/all-configuration", Tag: api.Administrator,
-			Cost: api.Result, Handler: s.importDefinitions, Query: importing,
+			Cost: api.Result, DryRun: api.Sandboxed, Handler: s.importDefinitions, Query: importing,
 			Body: "users:array vhosts:array permissions:array topic_permissions:array global_parameters:array " + definitionsBody,
 		},
 		{
-			Match: "POST /api/definitions/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
+			Match: "POST /api/definitions/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Cost: api.Result, Handler: s.importDefinitions, Query: importing, Body: definitionsBody,
 		},
 	}

@@ -28,27 +28,27 @@ type Restore struct {
 func (s *Restore) Routes() []api.Route {
 	return []api.Route{
 		{
-			Match: "POST /api/warren/restore/check", Tag: api.Administrator,
+			Match: "POST /api/warren/restore/check", Tag: api.Administrator, DryRun: api.AccessOnly,
 			Handler: s.restoreStep(s.checkRestore), Selects: true, Response: restore.Report{},
 		},
 		{
-			Match: "POST /api/warren/restore/delete", Tag: api.Administrator,
+			Match: "POST /api/warren/restore/delete", Tag: api.Administrator, DryRun: api.AccessOnly,
 			Handler: s.restoreStep(s.deleteForRestore), Selects: true, Response: restore.Report{},
 		},
 		{
-			Match: "POST /api/warren/restore/begin", Tag: api.Administrator,
+			Match: "POST /api/warren/restore/begin", Tag: api.Administrator, DryRun: api.AccessOnly,
 			Handler: s.restoreStep(s.beginRestore), Selects: true, Response: restore.Report{},
 		},
 		{
-			Match: "POST /api/warren/restore/begin-copy", Tag: api.Administrator,
+			Match: "POST /api/warren/restore/begin-copy", Tag: api.Administrator, DryRun: api.AccessOnly,
 			Handler: s.restoreStep(s.beginCopy), Selects: true, Response: restore.Report{},
 		},
 		{
-			Match: "POST /api/warren/restore/finish-copy", Tag: api.Administrator,
+			Match: "POST /api/warren/restore/finish-copy", Tag: api.Administrator, DryRun: api.AccessOnly,
 			Handler: s.restoreStep(s.finishCopy), Selects: true, Response: restore.Report{},
 		},
 		{
-			Match: "POST " + RestoreMessagesPath, Tag: api.Administrator,
+			Match: "POST " + RestoreMessagesPath, Tag: api.Administrator, DryRun: api.AccessOnly,
 			Handler: s.restoreMessages, Query: "overwrite copy_from continued", Response: restore.Report{},
 		},
 	}
