@@ -43,7 +43,7 @@ jobs:
           init-shell: none
       - name: Identify the earlier releases
         id: releases
-        run: echo "key=$({ go version; grep '^| [0-9]' CONTRIBUTING.md; cat test/build-release test/tools/go.sum; } | sha256sum | cut -c1-16)" >>"$GITHUB_OUTPUT"
+        run: echo "key=$({ go version; grep '^| [0-9]' CONTRIBUTING.md; cat test/build-release test/tools/go.sum test/promises/goapi*.go; } | sha256sum | cut -c1-16)" >>"$GITHUB_OUTPUT"
       - uses: actions/cache@v5
         if: contains(fromJSON('["integration", "known-bugs", "move"]'), inputs.suite)
         with:

@@ -16,9 +16,13 @@ import (
 // cachedAPI returns a release's API, as a file for apidiff and as packages. Computing them compiles the release, so they are kept beside
 // its executable.
 func cachedAPI(t *testing.T, apidiff string, released build) (export string, packages goPackages) {
-	tools, err := os.ReadFile("../tools/go.sum") // has apidiff's version
-	check(t, err)
-	dir := filepath.Join(filepath.Dir(released.binary), fmt.Sprintf("_api-%.8x", sha256.Sum256(fmt.Append(tools, released.goAPI))))
+	key := fmt.Append(nil, released.goAPI)
+	for _, producer := range []string{"../tools/go.sum", "goapi_test.go", "goapi_types_test.go", "goapi_cache_test.go"} {
+		content, err := os.ReadFile(producer)
+		check(t, err)
+		key = append(key, content...)
+	}
+	dir := filepath.Join(filepath.Dir(released.binary), fmt.Sprintf("_api-%.8x", sha256.Sum256(key)))
 	if _, err := os.Stat(dir); err != nil {
 		storeAPI(t, apidiff, released, dir)
 	}
