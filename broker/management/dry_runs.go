@@ -36,7 +36,7 @@ func (d dryRunner) handler(e *api.Endpoint) api.Handler {
 		defer func() { // a dependency that the sandbox lacks is nil, or has no routes
 			if cause := recover(); cause != nil {
 				d.server.cfg.Logger.Error("dry run failed", "route", e.Match, "error", cause, "stack", string(debug.Stack()))
-				err = api.NewError(http.StatusInternalServerError, "internal_server_error", "the dry run needs a component that its sandbox lacks; report this bug")
+				err = api.NewError(http.StatusInternalServerError, "internal_server_error", "the dry run failed unexpectedly; report this bug with the node's log")
 			}
 		}()
 		routes := d.server.sandboxed(defs).assemble()

@@ -45,7 +45,7 @@ func exampleRequest(e *api.Endpoint) *http.Request {
 	return httptest.NewRequest(e.Method, dryrun.Path(path), strings.NewReader("{"+strings.Join(fields, ",")+"}"))
 }
 
-const lacksComponent = "needs a component that its sandbox lacks"
+const lacksComponent = "the dry run failed unexpectedly"
 
 func TestNoDryRunChangesAnything(t *testing.T) {
 	w := newWorld(t)
