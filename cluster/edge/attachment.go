@@ -368,7 +368,7 @@ func (a *attachment) event(link *consumeLink, event leader.Event, history lineag
 		}
 	case leader.Cancelled:
 		if s := a.subs[ev.Sub]; s != nil && errors.Is(ev.Err, leader.ErrRelocated) {
-			a.e.moves.depart(s)
+			a.e.relocations.depart(s)
 		} else if s != nil {
 			sink, gone = s.cancelled(link.resumes.explain(ev))
 		}

@@ -115,8 +115,8 @@ type Edge struct {
 	recent atomic.Pointer[session]
 	subs   atomic.Uint64 // last assigned subscription number
 	// reroutes counts the starts and ends of detours. It changes under mu.
-	reroutes atomic.Uint64
-	moves    *moves
+	reroutes    atomic.Uint64
+	relocations *relocations
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
@@ -147,7 +147,7 @@ func New(cfg Config) *Edge {
 		attachments: make(map[Target]*attachment),
 		ctx:         nil,
 	}
-	e.streams, e.moves = e.newStreams(), newMoves(e)
+	e.streams, e.relocations = e.newStreams(), newRelocations(e)
 	return e
 }
 
@@ -160,7 +160,7 @@ func (e *Edge) Run(ctx context.Context) error {
 			s.stop = e.start(s.run)
 		}
 	}
-	e.running.Go(func() { e.moves.run(ctx) })
+	e.running.Go(func() { e.relocations.run(ctx) })
 	for _, a := range e.attachments {
 		a.stop = e.start(a.run)
 	}

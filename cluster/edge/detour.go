@@ -94,7 +94,7 @@ func (e *Edge) divert(id queue.ID, from Target) *detour {
 		d = &detour{from: from, parked: newSession(e, Target{Group: from.Group, parked: id})}
 		e.detours[id], e.sessions[d.parked.target] = d, d.parked
 		e.reroutes.Add(1)
-		e.moves.signal()
+		e.relocations.signal()
 	}
 	return d
 }

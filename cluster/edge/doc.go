@@ -16,7 +16,7 @@
 //
 // # Locks
 //
-// Edge.mu is taken before Flows.mu, moves.mu and session.mu, and only its holder may lock two sessions.
+// Edge.mu is taken before Flows.mu, relocations.mu and session.mu, and only its holder may lock two sessions.
 // attachment.events is taken before attachment.mu and core.namedSubscription.mu. attachment.mu is taken
 // before streamread.Streams.mu or streamread.watch.mu.
 package edge

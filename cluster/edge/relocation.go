@@ -25,8 +25,8 @@ const (
 	relocationPatience = 250 * time.Millisecond
 )
 
-// moves follows the queues that move between groups.
-type moves struct {
+// relocations follows the queues that move between groups.
+type relocations struct {
 	e    *Edge
 	wake chan struct{}
 	// waiting has the subscriptions that are between two groups. It never has a link, and its mu is taken after that of other attachments.
@@ -50,14 +50,14 @@ type departure struct {
 	at   time.Time
 }
 
-func newMoves(e *Edge) *moves {
-	return &moves{
+func newRelocations(e *Edge) *relocations {
+	return &relocations{
 		e: e, wake: make(chan struct{}, 1), waiting: newAttachment(e, Target{}),
 		switched: make(map[queue.ID]time.Time), asked: make(map[queue.ID]question),
 	}
 }
 
-func (m *moves) signal() { wait.Signal(m.wake) }
+func (r *relocations) signal() { wait.Signal(r.wake) }
 
 // Relocated tells the edge that a move of a queue has ended, with the queue at the given target.
 func (e *Edge) Relocated(id queue.ID, to Target) {
@@ -72,10 +72,10 @@ func (e *Edge) relocated(id queue.ID, to Target) {
 		e.targets[id] = to
 		e.divert(id, from)
 	}
-	e.moves.mu.Lock()
-	e.moves.switched[id] = time.Now()
-	e.moves.mu.Unlock()
-	e.moves.signal()
+	e.relocations.mu.Lock()
+	e.relocations.switched[id] = time.Now()
+	e.relocations.mu.Unlock()
+	e.relocations.signal()
 }
 
 // Reset is like ForgetAll, but follows the moves that the reset has skipped. It takes the targets of all replicated queues.
@@ -93,16 +93,16 @@ func (e *Edge) Reset(targets map[queue.ID]Target) {
 }
 
 // run follows the moves until ctx ends. It polls, because a move ends within milliseconds, and many events can unblock it.
-func (m *moves) run(ctx context.Context) {
+func (r *relocations) run(ctx context.Context) {
 	for began := time.Now(); ; {
 		var again <-chan time.Time
-		if m.advance() {
+		if r.advance() {
 			again = time.After(min(max(time.Since(began)/8, relocationPoll), relocationRetry))
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.wake:
+		case <-r.wake:
 			began = time.Now()
 		case <-again:
 		}
@@ -110,35 +110,35 @@ func (m *moves) run(ctx context.Context) {
 }
 
 // advance reports whether work is left.
-func (m *moves) advance() bool {
-	e := m.e
+func (r *relocations) advance() bool {
+	e := r.e
 	e.mu.RLock()
 	detours := slices.Collect(maps.Keys(e.detours))
 	e.mu.RUnlock()
 	for _, id := range detours {
 		e.endDetour(id)
 	}
-	m.mu.Lock()
+	r.mu.Lock()
 	var overdue []queue.ID
-	for id, at := range m.switched {
+	for id, at := range r.switched {
 		if time.Since(at) >= relocationPatience {
 			overdue = append(overdue, id)
-			delete(m.switched, id)
+			delete(r.switched, id)
 		}
 	}
-	left := len(m.switched)
-	m.mu.Unlock()
+	left := len(r.switched)
+	r.mu.Unlock()
 	for _, id := range overdue {
-		m.collect(id)
+		r.collect(id)
 	}
-	return m.resubscribe()+left+len(detours) > 0
+	return r.resubscribe()+left+len(detours) > 0
 }
 
 // collect takes a queue's subscriptions from its old group, whose leader has not ended them. That leader may have failed.
-func (m *moves) collect(id queue.ID) {
-	to, defined := m.e.target(id)
-	for _, a := range m.e.allAttachments() {
-		if !defined || a.target == to || a == m.waiting {
+func (r *relocations) collect(id queue.ID) {
+	to, defined := r.e.target(id)
+	for _, a := range r.e.allAttachments() {
+		if !defined || a.target == to || a == r.waiting {
 			continue
 		}
 		a.events.Lock()
@@ -147,7 +147,7 @@ func (m *moves) collect(id queue.ID) {
 			if s.queue != id {
 				continue
 			}
-			if m.depart(s); a.link != nil { // the leader keeps s until the link ends, if the queue has already moved back
+			if r.depart(s); a.link != nil { // the leader keeps s until the link ends, if the queue has already moved back
 				a.link.fail()
 			}
 		}
@@ -157,23 +157,23 @@ func (m *moves) collect(id queue.ID) {
 }
 
 // depart makes a subscription wait for its queue's next group. The caller holds the events and mu of its attachment.
-func (m *moves) depart(s *subscription) {
+func (r *relocations) depart(s *subscription) {
 	a := s.a
 	if a.link != nil && s.unacked.Len() > 0 { // this link's pings must not vouch for deliveries that another leader can requeue
 		a.link.lease.Store(a.link.lease.Load().Successor())
 	}
 	s.memory.Unreserve()
 	a.cancelConfirmed(s.id)
-	m.waiting.mu.Lock()
+	r.waiting.mu.Lock()
 	s.departure = departure{a.target, time.Now()}
-	m.transfer(s, m.waiting)
-	m.waiting.mu.Unlock()
+	r.transfer(s, r.waiting)
+	r.waiting.mu.Unlock()
 	a.settled(0)
-	m.signal()
+	r.signal()
 }
 
 // transfer moves a subscription to another attachment, with its uncommitted settlements. The caller holds the mu of both.
-func (m *moves) transfer(s *subscription, to *attachment) {
+func (r *relocations) transfer(s *subscription, to *attachment) {
 	from := s.a
 	var uncommitted []leader.Settle
 	from.unsettled = slices.DeleteFunc(from.unsettled, func(u leader.Settle) bool {
@@ -192,40 +192,40 @@ func (m *moves) transfer(s *subscription, to *attachment) {
 	delete(from.subs, s.id)
 	from.progressed()
 
-	s.id = m.e.subs.Add(1) // so that a late event of the earlier leader cannot end it again
+	s.id = r.e.subs.Add(1) // so that a late event of the earlier leader cannot end it again
 	for i := range s.modified {
 		s.modified[i].Sub = s.id
 	}
 	s.a, s.queued, s.last, s.checked, s.arrived = to, false, 0, 0, true
 	s.home.Store(to)
 	to.subs[s.id] = s
-	m.transfers.Add(1)
+	r.transfers.Add(1)
 }
 
 // resubscribe passes the waiting subscriptions to their queues' groups, and returns how many are left.
-func (m *moves) resubscribe() (left int) {
-	w := m.waiting
+func (r *relocations) resubscribe() (left int) {
+	w := r.waiting
 	w.mu.Lock()
 	subs := slices.Collect(maps.Values(w.subs))
 	w.mu.Unlock()
 	for _, s := range subs { // only this goroutine takes a subscription out of w, or changes its departure afterward
-		t, defined := m.e.target(s.queue)
+		t, defined := r.e.target(s.queue)
 		if !defined {
-			m.cancel(s)
+			r.cancel(s)
 			continue
 		}
 		patience := relocationRetry
-		if moving := m.e.cfg.Moving; moving != nil && moving(s.queue) {
+		if moving := r.e.cfg.Moving; moving != nil && moving(s.queue) {
 			patience = relocationPatience
 		}
-		a, err := m.e.attachment(t) // fails only while the node stops
+		a, err := r.e.attachment(t) // fails only while the node stops
 		if err != nil || (t == s.departure.from && time.Since(s.departure.at) < patience) {
 			left++
 			continue
 		}
 		a.mu.Lock()
 		w.mu.Lock()
-		m.transfer(s, a)
+		r.transfer(s, a)
 		w.mu.Unlock()
 		a.queue(s, true)
 		a.mu.Unlock()
@@ -234,8 +234,8 @@ func (m *moves) resubscribe() (left int) {
 }
 
 // cancel ends a waiting subscription whose queue was deleted.
-func (m *moves) cancel(s *subscription) {
-	w := m.waiting
+func (r *relocations) cancel(s *subscription) {
+	w := r.waiting
 	w.events.Lock()
 	defer w.events.Unlock()
 	w.mu.Lock()
@@ -268,21 +268,21 @@ func (s *subscription) flushArrived(requests []leader.Request) []leader.Request 
 
 // resuming reports whether this node has a subscription of an arriving queue that the group's leader may not know yet. To find out, it
 // sends an empty settlement for each. Its report follows the Resume request, and any ErrRelocated that is still in transit.
-func (m *moves) resuming(group uint64, id queue.ID, number uint64) (yes bool) {
-	m.mu.Lock()
-	if m.asked[id].number != number {
-		m.asked[id] = question{number, m.e.subs.Load()}
+func (r *relocations) resuming(group uint64, id queue.ID, number uint64) (yes bool) {
+	r.mu.Lock()
+	if r.asked[id].number != number {
+		r.asked[id] = question{number, r.e.subs.Load()}
 	}
-	lastSub := m.asked[id].lastSub
-	m.mu.Unlock()
-	transfers := m.transfers.Load()
-	for _, a := range m.e.allAttachments() {
+	lastSub := r.asked[id].lastSub
+	r.mu.Unlock()
+	transfers := r.transfers.Load()
+	for _, a := range r.e.allAttachments() {
 		a.mu.Lock()
 		for _, s := range a.subs {
 			switch {
 			case s.queue != id:
 			case s.state == subscribing, s.state == getting: // a response with messages may be in transit; later requests are refused
-				yes = yes || (s.requested && s.id <= lastSub && a != m.waiting)
+				yes = yes || (s.requested && s.id <= lastSub && a != r.waiting)
 			case a.target.Group != group:
 				yes = true
 			case s.checked != number:
@@ -296,20 +296,20 @@ func (m *moves) resuming(group uint64, id queue.ID, number uint64) (yes bool) {
 		}
 		a.mu.Unlock()
 	}
-	if yes || m.transfers.Load() != transfers {
+	if yes || r.transfers.Load() != transfers {
 		return true
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.asked, id)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.asked, id)
 	return false
 }
 
-// allAttachments includes moves.waiting.
+// allAttachments includes relocations.waiting.
 func (e *Edge) allAttachments() []*attachment {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	return append(slices.Collect(maps.Values(e.attachments)), e.moves.waiting)
+	return append(slices.Collect(maps.Values(e.attachments)), e.relocations.waiting)
 }
 
 // lock takes the mu of the subscription's attachment, after which s.a is valid.

@@ -181,7 +181,7 @@ func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.Annou
 		return nil, status.Error(codes.Unauthenticated, "the calling node is not authenticated")
 	}
 	if r.Queue != 0 {
-		return &pb.AnnounceReply{Attached: s.edge.moves.resuming(r.Group, queue.ID(r.Queue), r.Move)}, nil
+		return &pb.AnnounceReply{Attached: s.edge.relocations.resuming(r.Group, queue.ID(r.Queue), r.Move)}, nil
 	}
 	attached := s.edge.Announced(r.Group, r.Term, caller.Node)
 	if cannotSend := s.edge.cfg.CannotSend; attached && cannotSend != nil && cannotSend(caller.Node) {
@@ -224,7 +224,7 @@ func (e *Edge) Announce(ctx context.Context, group, term uint64, edge leader.Edg
 // Resuming implements leader.Config.Resuming for a group that this node leads.
 func (e *Edge) Resuming(ctx context.Context, group uint64, edge leader.EdgeID, id queue.ID, move uint64) (bool, error) {
 	if edge == e.cfg.Self {
-		return e.moves.resuming(group, id, move), nil
+		return e.relocations.resuming(group, id, move), nil
 	}
 	return e.announce(ctx, edge, &pb.AnnounceRequest{Group: group, Queue: uint64(id), Move: move})
 }

@@ -65,7 +65,7 @@ type subscription struct {
 
 	departure departure
 	arrived   bool   // the subscription has come from another group, and is not resumed yet
-	checked   uint64 // the latest move for which moves.resuming has sent an empty settlement
+	checked   uint64 // the latest move for which relocations.resuming has sent an empty settlement
 	probe     uint64 // the number of that settlement, or 0 while it is unsent
 
 	outcome chan error      // result of Subscribe

@@ -35,7 +35,7 @@ func (a *attachment) countUncommitted(counts map[Target]int) {
 		count(u.Answer, u.Spans)
 	}
 	for _, s := range a.subs {
-		if a == a.e.moves.waiting {
+		if a == a.e.relocations.waiting {
 			target = s.departure.from
 		}
 		for answer, spans := range s.outcomes {
