@@ -3,6 +3,7 @@ package queue
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,37 +13,92 @@ import (
 
 // The seeds are fixed, so that the states always have every field.
 
-func TestSnapshotCarriesEveryField(t *testing.T) {
+// eachTestState visits states that together set every stored field.
+func eachTestState(t *testing.T, visit func(*siteGroup)) {
 	useSmallChunks(t, 3, 1)
-	w, now := statefields.NewWalker(t, statefields.Snapshot), time.Unix(1_800_000_000, 0)
-	check := func(s *State) { w.RequireEqual(restored(t, s), s) }
+	now := time.Unix(1_800_000_000, 0)
 	random := traffic{Rand: rand.New(rand.NewPCG(1, 1)), site: newSite(t, &now, 1, 0, mirroredQueues)}
 	g, topics := random.site.groups[0], &retainedLog{State: NewState(), t: t}
 	for step := range 600 {
 		random.step()
 		topics.changeRandomly(random.Rand)
 		if step%40 == 0 {
-			check(g.state)
-			check(topics.State)
+			visit(g)
+			visit(siteGroupOf(t, topics.State, nil))
 		}
 	}
 	g.do(Freeze{Epoch: 1, Frozen: true})
 	g.do(Renew{Queue: 1, Life: 9})
-	check(g.state)
+	visit(g)
 	g.do(Freeze{Epoch: 2, ForcedEpoch: 2})
-	for _, s := range []*State{g.state, seedState(t), ledgerState(t), presettledState(t), promotedWithLosses(t), offloadedStream(t).state, preparedState(t),
-		heldState(t), uniqueJobsState(t)} {
-		check(s)
+	visit(g)
+	for _, g := range []*group{seedGroup(t), ledgerGroup(t), offloadedStream(t)} {
+		visit(siteGroupOf(t, g.state, g.log))
 	}
-	for _, build := range []func(*siteGroup){rareQueueState, rareStreamState, rareMQTTState, recoveredFlows, copiedStream} {
+	for _, g := range []*siteGroup{siteGroupOf(t, presettledState(t), nil), siteGroupOf(t, preparedState(t), nil), promotedWithLosses(t),
+		heldGroup(t), uniqueJobsGroup(t)} {
+		visit(g)
+	}
+	for _, build := range []func(*siteGroup){rareQueueState, rareMovableState, rareStreamState, rareMQTTState, recoveredFlows, copiedStream} {
 		g := newTestPair(t, Settings{Stream: true}, Settings{}, Settings{}).source
 		build(g)
-		check(g.state)
+		visit(g)
 	}
 	g.do(Freeze{Epoch: 3, Frozen: true})
 	g.do(Mirroring{Epoch: 3, History: "h"})
-	check(g.state)
+	visit(g)
+}
+
+func TestSnapshotCarriesEveryField(t *testing.T) {
+	w := statefields.NewWalker(t, statefields.Snapshot)
+	eachTestState(t, func(g *siteGroup) { w.RequireEqual(restored(t, g.state), g.state) })
 	w.RequireCoverage()
+}
+
+// Each queue moves to a new group and back. The two levels encode the last step of the copy differently.
+func TestMoveCarriesEveryField(t *testing.T) {
+	w := statefields.NewWalker(t, statefields.Move)
+	for _, at := range []uint64{level.Sixth, level.Seventh} {
+		eachTestState(t, func(home *siteGroup) {
+			for _, id := range slices.Sorted(home.state.Queues()) {
+				if !home.state.Queue(id).inTransit {
+					home.do(Level{Level: at})
+					moveAwayAndBack(w, home, id)
+				}
+			}
+		})
+	}
+	w.RequireCoverage()
+}
+
+func moveAwayAndBack(w *statefields.Walker, home *siteGroup, id ID) {
+	t, s, q := home.t, home.state, home.state.Queue(id)
+	other := newSite(t, home.now, 1, 0, nil).groups[0]
+	m := &testMove{from: home, to: other, id: id, number: s.relocations[id].Number + 1}
+	// The declarations exempt these fields from a move, because a queue that has them cannot be held.
+	if _, reserved := s.Presettled(id); reserved || s.InTransaction(id) || q.unfinished() || q.settings.Stream || s.freeze.Frozen {
+		if status := m.step(home, Hold).Status; status == Applied {
+			t.Fatalf("queue %d was held, but has state that a move does not carry", id)
+		}
+		return
+	}
+	if s.freeze.Epoch > 0 { // every group of a cluster learns of a promotion
+		other.do(Freeze{Epoch: s.freeze.Epoch})
+	}
+	for range 2 {
+		check := m.expect(w)
+		m.open()
+		m.must(m.from, Hold)
+		holds := m.from.state.relocations[id].holds
+		m.finish()
+		if got := m.to.state.relocations[id].holds; got != holds {
+			t.Fatalf("queue %d arrived with the holds %x, want %x", id, got, holds)
+		}
+		check(m.to)
+		m.to.reload()
+		check(m.to)
+		m.from, m.to, m.number = m.to, m.from, m.number+1
+	}
 }
 
 func TestMirrorCarriesEveryField(t *testing.T) {
@@ -95,11 +151,15 @@ func copiedStream(g *siteGroup) {
 	g.commit(copyStep(g.t, 0, 3, tooMany, 0))
 }
 
-func rareQueueState(g *siteGroup) {
+func filledSettings() Settings {
 	settings := statefields.Filled[Settings]()
 	settings.Counting, settings.Overflow, settings.Retry, settings.unknown = 1, RejectPublish, 1, everySetting().unknown
 	settings.GroupKey, settings.Controls.RetryJitter = "routing-key", 0.5
-	g.do(Configure{4, settings}, Seal{Queue: 3}, Held{Queue: 2, Messages: 1, Bytes: 2})
+	return settings
+}
+
+func rareQueueState(g *siteGroup) {
+	g.do(Configure{4, filledSettings()}, Seal{Queue: 3}, Held{Queue: 2, Messages: 1, Bytes: 2})
 	m, first := Message{Body: []byte("m"), TTL: NoTTL, Extensions: Extensions(nil).AppendOwner(1)}, []Range{{First: 1, Last: 1}}
 	g.publish(3, m)
 	g.publish(2, m)
@@ -113,6 +173,27 @@ func rareQueueState(g *siteGroup) {
 	g.commit(EncodeMixed(b.SealCarried(), Tx{Step: TxPrepare, ID: txFirst, Peers: []TxTarget{{Home: "n", Epoch: 1}},
 		Settlements: []TxSettlement{{Queue: 2, Outcome: TxAck, Returned: 1, Bytes: 1, Ranges: first}}}))
 	g.do(Tx{Step: TxAbort, ID: TxID{Session{8, 1}, 1}, Refusal: TxRefusal{Reason: 1, Queue: 2}})
+}
+
+// rareMovableState has no transaction or deletion that would keep its queues from moving.
+func rareMovableState(g *siteGroup) {
+	settings := filledSettings()
+	settings.Stream = false
+	g.do(Level{Level: level.Sixth}, Revise{4, 7, settings})
+	g.do(Configure{5, Settings{Name: "ids", MaxPriority: 2, DefaultPriority: 1, Deduplication: Deduplication{TTL: 9000, Size: 9, Header: "id"}}})
+	g.publish(5, withID("a", header("id", text("b"))))
+
+	b, err := NewRestoreBuilder(Restore{Queue: 3, Backup: 1, Next: 9})
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	g.commit(b.Seal(false))
+
+	g.fill(2, 3, 10)
+	g.do(Configure{2, Settings{Name: "q2", MaxLength: Limit{Set: true, N: 1}}}, Held{Queue: 2, Messages: 1, Bytes: 2})
+	g.do(Freeze{Epoch: 1, Frozen: true})
+	g.do(Freeze{Epoch: 2, ForcedEpoch: 2})
+	g.do(corrupt(2, 1, 1), ChangeFlows{Epoch: 1, Changes: FlowChanges{{Action: FlowClaim, Session: statefields.Filled[FlowSession](), Queue: 2, Seq: 2}}})
 }
 
 func rareStreamState(g *siteGroup) {

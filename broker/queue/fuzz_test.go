@@ -190,7 +190,7 @@ func FuzzReadMessage(f *testing.F) {
 
 // FuzzRestore checks that any accepted snapshot is canonical and yields a consistent state.
 func FuzzRestore(f *testing.F) {
-	f.Add(ledgerState(f).AppendSnapshot(nil))
+	f.Add(ledgerGroup(f).state.AppendSnapshot(nil))
 	f.Add(presettledState(f).AppendSnapshot(nil))
 	f.Add(NewState().AppendSnapshot(nil))
 	f.Add(seedState(f).AppendSnapshot(nil))
@@ -242,19 +242,26 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-func seedState(t testing.TB) *State {
-	s := NewState()
+func seedState(t testing.TB) *State { return seedGroup(t).state }
+
+func seedGroup(t testing.TB) *group {
+	g := newGroup(t)
+	s := g.state
+	apply := func(index uint64, at time.Time, batch []byte) {
+		g.log[index] = batch
+		s.Apply(decoded(t, index, at, batch))
+	}
 	for _, b := range [][]byte{
 		EncodeCommands(Configure{1, Settings{VHost: "/", Name: "q"}}, Configure{2, Settings{VHost: "/", Name: "r"}}, Configure{9, Settings{}}),
 		seedBatches()[0],
 	} {
-		s.Apply(decoded(t, 1, time.Unix(1, 2), b))
+		apply(1, time.Unix(1, 2), b)
 	}
 	var b Builder
 	for range 150 {
 		b.Add([]ID{2}, &Message{Body: []byte("body"), TTL: NoTTL})
 	}
-	s.Apply(decoded(t, 3, time.Unix(3, 4), b.Seal(Session{5, 1}, 1)))
+	apply(3, time.Unix(3, 4), b.Seal(Session{5, 1}, 1))
 	s.Apply(Entry{Index: 4, Commands: []Command{
 		Settle{2, Ack, []Range{{First: 1, Last: 2}, {First: 7, Last: 7}, {First: 90, Last: 120}}, 160},
 		Requeue{2, false, []Range{{First: 80, Last: 100}}}, Mark{2, 4096, 0}, Seal{9, false, nil},
@@ -263,7 +270,7 @@ func seedState(t testing.TB) *State {
 	for i := range 20 {
 		b.Add([]ID{3}, &Message{Body: make([]byte, i%3), TTL: time.Duration(i%4) - 1, Priority: uint8(i % 5)})
 	}
-	s.Apply(decoded(t, 5, time.Unix(5, 6), b.Seal(Session{5, 1}, 2)))
+	apply(5, time.Unix(5, 6), b.Seal(Session{5, 1}, 2))
 	s.Apply(Entry{Index: 6, AppendedAt: time.Unix(7, 8), Commands: []Command{
 		Requeue{3, true, []Range{{First: 3, Last: 4}, {First: 12, Last: 12}}}, Requeue{3, false, []Range{{First: 4, Last: 6}}},
 		Settle{3, Reject, []Range{{First: 4, Last: 4}, {First: 8, Last: 9}}, 3},
@@ -271,8 +278,8 @@ func seedState(t testing.TB) *State {
 		Configure{3, asQueue(everySetting())},
 	}})
 	b.Add([]ID{3, 9}, &Message{TTL: NoTTL})
-	s.Apply(decoded(t, 7, time.Unix(7, 10), b.Seal(Session{5, 1}, 3)))
-	return s
+	apply(7, time.Unix(7, 10), b.Seal(Session{5, 1}, 3))
+	return g
 }
 
 func withoutLimit(s Settings) Settings {

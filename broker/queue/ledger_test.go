@@ -132,11 +132,11 @@ func ledgerSeed() []byte {
 		DropScheduled{1, DiscardedPurged, one}, DropDeadLetters{1, DeadLetterCycle, one})
 }
 
-func ledgerState(t testing.TB) *State {
+func ledgerGroup(t testing.TB) *group {
 	g := newGroup(t)
 	g.publish([]ID{1}, "a", "b")
 	g.entry(ledgerSeed())
-	return g.state
+	return g
 }
 
 // BenchmarkLedger uses one message per batch. That is the worst case, because the ledger is updated once per batch.

@@ -49,14 +49,14 @@ func (g *siteGroup) giveUpOldestSegment(id ID) {
 }
 
 // promotedWithLosses has every field of level 6.
-func promotedWithLosses(t testing.TB) *State {
+func promotedWithLosses(t testing.TB) *siteGroup {
 	p := newLevel6Pair(t, Settings{MaxLength: Limit{Set: true, N: 1}}, Settings{Stream: true})
 	p.source.fill(1, 3, 10)
 	p.source.fill(2, 2, 10)
 	p.source.do(corrupt(1, 1, 1), corrupt(2, 1, 1))
 	p.primary.freeze(true)
 	p.primary.freeze(false)
-	return p.source.state
+	return p.source
 }
 
 func TestQueuesShareTheAdditions(t *testing.T) {

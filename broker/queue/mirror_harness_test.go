@@ -25,6 +25,15 @@ type siteGroup struct {
 	elections  uint64
 }
 
+// siteGroupOf continues a state that was built in another way. The log needs only the entries whose messages will be read.
+func siteGroupOf(t testing.TB, s *State, log map[uint64][]byte) *siteGroup {
+	g := &siteGroup{t: t, now: new(time.Unix(1_800_000_000, 0)), state: s, log: make([][]byte, s.index)}
+	for index, batch := range log {
+		g.log[index-1] = batch
+	}
+	return g
+}
+
 func (g *siteGroup) commit(batch []byte) []Result {
 	g.t.Helper()
 	if err := Verify(batch); err != nil {
@@ -153,6 +162,10 @@ func (g *siteGroup) held(id ID) (list []heldMessage) {
 
 // describe returns the stored fields of a queue, in a form that does not depend on the cluster. It omits a stream's messages below from.
 func (g *siteGroup) describe(w *statefields.Walker, id ID, from uint64) statefields.Description {
+	return w.Describe(g.state.Queue(id), g.views(id, from))
+}
+
+func (g *siteGroup) views(id ID, from uint64) statefields.Views {
 	q := g.state.Queue(id)
 	read := func(it *Item) any {
 		m, _ := g.message(it.Ref, it.Seq)
@@ -179,7 +192,7 @@ func (g *siteGroup) describe(w *statefields.Walker, id ID, from uint64) statefie
 			return cmp.Or(at, it.At.UnixNano())
 		}
 	}
-	return w.Describe(q, views)
+	return views
 }
 
 // site is a cluster. The queue with the number n has the ID n + shift.

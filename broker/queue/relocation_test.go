@@ -44,7 +44,8 @@ func (m *testMove) must(g *siteGroup, step RelocationStep) uint64 {
 func (m *testMove) open() {
 	m.epoch, m.since = m.must(m.to, OpenCopy), 0
 	stored, _ := m.from.state.stored(m.id)
-	m.to.do(Configure{Queue: m.id, Settings: m.from.state.Queue(stored).Settings()})
+	q := m.from.state.Queue(stored)
+	m.to.do(Revise{Queue: m.id, Revision: q.revision, Settings: q.Settings()}.Command())
 }
 
 // batches returns the entries of a round, and whether the round is complete.
@@ -96,15 +97,33 @@ func (m *testMove) finish() {
 	m.must(m.from, Leave)
 }
 
-// ownState is the state that moves with a queue although a standby does not copy it.
-func ownState(g *siteGroup, id ID) []any {
-	s, q := g.state, g.state.Queue(id)
-	return []any{q.Ledger(), q.Settings(), q.heldMessages, q.heldBytes, q.deadBytes, q.promoted, s.excess[id], s.losses[id].ranges, s.claims[id]}
+// expect returns a function that fails the test unless a group has everything that the source has of the queue now.
+func (m *testMove) expect(w *statefields.Walker) (check func(*siteGroup)) {
+	id, earlierHold := m.id, m.from.state.relocations[m.id].holds.last()
+	describe := func(g *siteGroup) statefields.Description {
+		s, views := g.state, g.views(id, 0)
+		// A field of the group that has no view here is compared as a whole, so a new one cannot be overlooked.
+		views["queue.State.queues"] = func(any) any { return s.queues[id] }
+		views["queue.State.claims"] = func(any) any { return s.claims[id] }
+		views["queue.State.losses"] = func(any) any { return s.losses[id] }
+		views["queue.State.excess"] = func(any) any { return s.excess[id] }
+		views["queue.State.relocations"] = func(any) any { return s.relocations[id] }
+		views["queue.Relocation.holds"] = func(any) any { return s.relocations[id].Passed(earlierHold) } // each move adds a hold
+		return w.Describe(s, views)
+	}
+	want, ledger := describe(m.from), m.from.state.Queue(id).Ledger()
+	return func(g *siteGroup) {
+		g.t.Helper()
+		w.Compare(describe(g), want)
+		if got := g.state.Queue(id).Ledger(); !reflect.DeepEqual(got, ledger) { // it also has derived fields
+			g.t.Fatalf("move %d changed the ledger from %+v to %+v", m.number, ledger, got)
+		}
+	}
 }
 
 func TestAMovedQueueKeepsAllItsState(t *testing.T) {
 	useSmallChunks(t, 3, 1)
-	rng, fields := newRand(t), statefields.NewWalker(t, statefields.Standby)
+	rng, fields := newRand(t), statefields.NewWalker(t, statefields.Move)
 	source, other := twoGroups(t, mirroredQueues...)
 	home, w := source.groups[0], traffic{Rand: rng, site: source}
 	for number := uint64(1); number < 80; number += 2 {
@@ -121,12 +140,9 @@ func TestAMovedQueueKeepsAllItsState(t *testing.T) {
 			disturb(m, rng)
 		}
 		home.do(Held{Queue: m.id, Messages: rng.Uint64N(3), Bytes: rng.Uint64N(9)})
-		want, own := home.describe(fields, m.id, 0), ownState(home, m.id)
+		checkFields := m.expect(fields)
 		check := func(g *siteGroup) {
-			fields.Compare(g.describe(fields, m.id, 0), want)
-			if got := ownState(g, m.id); !reflect.DeepEqual(got, own) {
-				t.Fatalf("move %d changed %+v to %+v", m.number, own, got)
-			}
+			checkFields(g)
 			checkLive(t, g.state, 0, g.index())
 			if got, want := g.state.Totals(), expectedTotals(g.state); got != want {
 				t.Fatalf("totals %+v, want %+v", got, want)
@@ -177,15 +193,15 @@ func newTestMoveAt(t testing.TB, at uint64) *testMove {
 	return m
 }
 
-// heldState has a held queue, a partial copy and a session with voided batches.
-func heldState(t testing.TB) *State {
+// heldGroup has a held queue, a partial copy and a session with voided batches.
+func heldGroup(t testing.TB) *siteGroup {
 	m := newTestMoveAt(t, level.Seventh)
 	m.finish()
 	m.from, m.to, m.number = m.to, m.from, 2
 	m.from.do(Relocate{Queue: 1, Number: 1, Step: OpenCopy})
 	m.must(m.from, Hold)
 	m.from.publish(2, Message{TTL: NoTTL})
-	return m.from.state
+	return m.from
 }
 
 func TestClaimsLossesAndExcessMoveWithTheQueue(t *testing.T) {
@@ -195,16 +211,15 @@ func TestClaimsLossesAndExcessMoveWithTheQueue(t *testing.T) {
 	m.from.do(Freeze{Epoch: 1, Frozen: true})
 	m.from.do(Freeze{Epoch: 2, ForcedEpoch: 2})
 	m.from.do(corrupt(2, 1, 1), ChangeFlows{Changes: FlowChanges{{Action: FlowClaim, Session: statefields.Filled[FlowSession](), Queue: 2, Seq: 2}}})
-	want := ownState(m.from, 2)
-	if slices.ContainsFunc(want[5:], func(v any) bool { return reflect.ValueOf(v).IsZero() }) {
-		t.Fatalf("the test does not set all of %+v", want[5:])
+	if s := m.from.state; s.Queue(2).promoted == nil || s.excess[2] == (excess{}) || len(s.losses[2].ranges[queuedList]) == 0 || s.claims[2] == nil {
+		t.Fatal("the test does not set the promoted position, the excess, the losses and the claims")
 	}
+	check := m.expect(statefields.NewWalker(t, statefields.Move))
 	m.to.do(Freeze{Epoch: 2, ForcedEpoch: 2})
 	m.open()
 	m.finish()
-	if m.to.reload(); !reflect.DeepEqual(ownState(m.to, 2), want) {
-		t.Errorf("got %+v, want %+v", ownState(m.to, 2), want)
-	}
+	m.to.reload()
+	check(m.to)
 }
 
 func TestBatchesInFlightStayVoidAfterTheQueueHasReturned(t *testing.T) {

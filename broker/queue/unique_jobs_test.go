@@ -21,10 +21,10 @@ func scheduledJob(id string, now time.Time) Message {
 	return m
 }
 
-func uniqueJobsState(t testing.TB) *State {
-	p := newIDPublisher(t, Configure{1, uniqueJobs})
-	p.send(withID("a"), scheduledJob("b", p.now))
-	return p.state
+func uniqueJobsGroup(t testing.TB) *siteGroup {
+	g := newTestPair(t, uniqueJobs).source
+	g.publish(1, withID("a"), scheduledJob("b", *g.now))
+	return g
 }
 
 // heldIDs reads the IDs of a queue's queued and scheduled messages from the log.

@@ -1,10 +1,12 @@
-// Package statefields keeps a field of a replicated state from being forgotten in a snapshot, a backup or a standby. Only tests import it.
+// Package statefields keeps a field of a replicated state from being forgotten in a snapshot, a backup, a standby or the move of a queue.
+// Only tests import it.
 //
 // queue_group.go and meta_group.go declare every field. A Walker reads a state by reflection, so a round trip compares a new field without
 // further code. These tests generate the states, and fail unless each stored field is nonzero in one of them:
 //
 //   - TestSnapshotCarriesEveryField, in broker/queue, broker/topology, broker/mqttstate and cluster/meta
 //   - TestMirrorCarriesEveryField in broker/queue, whose many rounds also find a missing change mark
+//   - TestMoveCarriesEveryField in broker/queue, which moves the queues of the snapshot test's states to another group
 //   - TestBackupCarriesEveryField and TestStandbyCarriesEveryField in test/sim, between complete nodes
 //
 // Only the last two need a build tag, so make test does not check backups. Run them with:
@@ -28,10 +30,13 @@ const (
 	Snapshot Trip = 1 << iota
 	Backup
 	Standby
+	Move // of one queue to another group
+
+	allTrips = Snapshot | Backup | Standby | Move
 )
 
 func (t Trip) String() string {
-	return map[Trip]string{Snapshot: "snapshot", Backup: "backup", Standby: "standby"}[t]
+	return map[Trip]string{Snapshot: "snapshot", Backup: "backup", Standby: "standby", Move: "move"}[t]
 }
 
 // declarations has the fields of each struct, by its package name and type name.
@@ -46,9 +51,9 @@ type declaration struct {
 	reason   string
 }
 
-// stored declares replicated fields that a snapshot, a backup and a standby all carry.
+// stored declares replicated fields that all trips carry.
 func stored(names string) declaration {
-	return declaration{names: names, compared: Snapshot | Backup | Standby}
+	return declaration{names: names, compared: allTrips}
 }
 
 // derived declares fields that follow from the stored ones. Restoring a snapshot must rebuild them exactly.
@@ -59,7 +64,8 @@ func derived(names string) declaration {
 // local declares fields that may differ between replicas, such as caches. The walk does not enter them.
 func local(names string) declaration { return declaration{names: names} }
 
-// notIn says that a backup, a standby or both deliberately lack the stored fields, with everything below them.
+// notIn says that some copies deliberately lack the stored fields, with everything below them. Call it once for each reason.
+// A move uses the standby's copy, but must carry the fields that a standby lacks unless Move is named too.
 func (d declaration) notIn(copies Trip, reason string) declaration {
 	d.compared, d.reason = d.compared&^(copies&^Snapshot), reason
 	return d
@@ -71,7 +77,7 @@ func (d declaration) readAs(fields string) declaration {
 	return d
 }
 
-// copiedAs says that a backup and a standby carry the stored fields in others.
+// copiedAs says that a backup, a standby and a move carry the stored fields in others.
 func (d declaration) copiedAs(fields string) declaration {
 	d.compared, d.as = Snapshot, fields
 	return d

@@ -1,27 +1,37 @@
 package statefields
 
+const onlyStreams = "only a stream has a value, and streams do not move"
+
 // queueGroup declares queue.State.
 var queueGroup = declarations{
 	"queue.State": {
-		stored("queues flows retained"),
+		stored("queues"),
+		stored("flows retained").notIn(Move, "they belong to MQTT sessions and topics, which stay in their group"),
 		stored("claims").notIn(Backup, "an interrupted handover starts again, which can duplicate its message"),
-		stored("sessions level freeze accounting segments").notIn(Backup|Standby, "they describe this group's log, files and edges"),
-		stored("txs").notIn(Backup|Standby, "a cut has each transaction entirely or not at all"),
-		stored("presettled").notIn(Backup|Standby, "a reservation belongs to one leader; a switchover removes its messages from the copy"),
-		stored("lineage losses excess").notIn(Backup|Standby, "they record what has happened in this cluster"),
+		stored("sessions level freeze accounting segments").notIn(Backup|Standby|Move, "they describe this group's log, files and edges"),
+		stored("txs").notIn(Backup|Standby, "a cut has each transaction entirely or not at all").
+			notIn(Move, "a queue is not held while a prepared transaction concerns it"),
+		stored("presettled").notIn(Backup|Standby, "a reservation belongs to one leader; a switchover removes its messages from the copy").
+			notIn(Move, "a queue is not held while it has a reservation"),
+		stored("lineage").notIn(Backup|Standby|Move, "it identifies the entries of this group's log"),
+		stored("losses excess").notIn(Backup|Standby, "they record what has happened in this cluster"),
 		stored("relocations").notIn(Backup|Standby, "each cluster places its own queues"),
 		derived("totals pending transit"),
 		local("holding settings opened promoted snapshot recordings index changed applies touched load"),
 		local("trial"), // empty, except in the builds for upgrade tests
 	},
+	"queue.Relocation": {
+		stored("holds"),
+		stored("Number Phase Partial writer").notIn(Move, "each group records its own part in a move"),
+		local("changed"),
+	},
 	"queue.progress":        {stored("epoch seq refused voided")},
-	"queue.Relocation":      {stored("Number Phase Partial holds writer"), local("changed")},
 	"queue.refusal":         {stored("seq ordinals sealed")},
 	"queue.Totals":          {derived("Messages Bytes DeadLetters Unfinished Scheduled ScheduledBytes DeduplicationIDs")},
 	"queue.accounting":      {derived("enabled"), local("observer term settings removals")},
 	"queue.presettledRange": {stored("Range term")},
 	"queue.FreezeState":     {stored("Epoch Frozen Damaged History")},
-	"queue.losses":          {stored("ranges retainedFrom")},
+	"queue.losses":          {stored("ranges"), stored("retainedFrom").notIn(Move, onlyStreams)},
 	"queue.excess":          {stored("next messages bytes")},
 	"lineage.History":       {stored("terms")},
 	"lineage.Point":         {stored("Term Began Index")},
@@ -31,9 +41,11 @@ var queueGroup = declarations{
 
 	// A queue.
 	"queue.Queue": {
-		stored("id name next bytes list dead producers windows jobs schedule stream modified List() ScheduledAfter() DeadLetters()"),
+		stored("id name next bytes list dead producers windows jobs schedule modified List() ScheduledAfter() DeadLetters()"),
+		stored("stream").notIn(Move, onlyStreams),
 		stored("settings revision").notIn(Backup|Standby, "each cluster computes them from its definitions"),
-		stored("sealed").notIn(Backup|Standby, "a deletion counts only once it has reached the definitions"),
+		stored("sealed").notIn(Backup|Standby, "a deletion counts only once it has reached the definitions").
+			notIn(Move, "a queue is not held while it is being deleted"),
 		stored("heldMessages heldBytes").notIn(Backup|Standby, "a copy has no consumers"),
 		stored("deadBytes").notIn(Backup|Standby, "it is an estimate, and a copy measures the messages that it receives"),
 		stored("counts promoted").notIn(Backup|Standby, "they record what has happened in this cluster"),
@@ -46,8 +58,9 @@ var queueGroup = declarations{
 	},
 	"queue.Settings": {stored(`Quorum Counting SingleActive Paused MessageTTL Expires MaxLength MaxLengthBytes Overflow VHost
 		DeadLetters DeadLettersWait HasDeadLetterKey DeadLetterExchange DeadLetterKey MaxPriority DefaultPriority Retry RetryMin RetryMax
-		DeliveryLimit ConsumerTimeout Delays Ageless Stream MaxAge SegmentBytes Local GroupKey Deduplication Controls
+		DeliveryLimit ConsumerTimeout Delays Ageless MaxAge SegmentBytes Local GroupKey Deduplication Controls
 		FairKey MaxUnacked UniqueJobs unknown`),
+		stored("Stream").notIn(Move, onlyStreams),
 		stored("Name").readAs("queue.Queue.name"),
 	},
 	"queue.Limit":            {stored("Set N")},
@@ -55,8 +68,8 @@ var queueGroup = declarations{
 	"queue.Deduplication":    {stored("TTL Size Header")},
 	"queue.Controls":         {stored("DeliveryRate RetryMultiplier RetryJitter ConsumerTimeoutMax")},
 	"queue.promotedPosition": {stored("next scheduled deadLetter")},
-	"restoring.Record":       {stored("Progress Delivered CopiedAt Copying")},
-	"restoring.Progress":     {stored("Backup Messages Complete Numbered Copied DroppedOffsets")},
+	"restoring.Record":       {stored("Progress Delivered"), stored("CopiedAt Copying").notIn(Move, onlyStreams)},
+	"restoring.Progress":     {stored("Backup Messages Complete Numbered"), stored("Copied DroppedOffsets").notIn(Move, onlyStreams)},
 
 	// Messages, as a queue lists them. A view replaces each Ref with its Message where the logs differ.
 	"queue.Item":          {stored("Seq Ref Returned Failed At Priority Delivered Deadline Modification")},
@@ -70,7 +83,7 @@ var queueGroup = declarations{
 	"queue.Modification": {
 		stored("Annotations Uncounted").notIn(Backup, "they become part of Message.Extensions and Item.Failed"),
 		stored("NotBefore").notIn(Backup, "the format has no redelivery delay; see docs/protocols/amqp10.md"),
-		stored("dead").notIn(Backup|Standby, "a dead letter's modification becomes part of its message"),
+		stored("dead").notIn(Backup|Standby|Move, "a dead letter's modification becomes part of its message"),
 	},
 
 	// Messages, as a queue stores them.

@@ -69,7 +69,7 @@ func TestEveryFieldIsDeclared(t *testing.T) {
 				t.Errorf("%s is declared to be compared as %s; name a field that a round trip compares", name, target)
 			}
 		}
-		if f.compared != 0 && f.compared != Snapshot|Backup|Standby && !f.derived && f.as+f.reason == "" {
+		if f.compared != 0 && f.compared != allTrips && !f.derived && f.as+f.reason == "" {
 			t.Errorf("%s is left out of a copy; give the reason", name)
 		}
 	}
@@ -82,6 +82,13 @@ func TestUndeclaredAndStaleFieldsAreNamed(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestAMoveMustCarryWhatAStandbyLacks(t *testing.T) {
+	d := stored("field").notIn(Backup|Standby, "reason")
+	if d.compared != Snapshot|Move || d.notIn(Move, "another reason").compared != Snapshot {
+		t.Errorf("the field is compared on the trips %04b", d.compared)
 	}
 }
 
