@@ -149,7 +149,7 @@ func (e *Engine) do(at *attachment, r Request) {
 			s.release()
 			delete(at.subs, r.Sub)
 			if s.q.holding { // the holder of a basic.get is released before its settlement commits, and the hold may overtake that
-				at.out.Send(Cancelled{Sub: r.Sub, Err: ErrRelocated})
+				s.q.released = append(s.q.released, s)
 			}
 		}
 	}

@@ -35,6 +35,7 @@ type relocation struct {
 	holding    bool   // Hold is waiting for the queue to become quiet
 	arriving   uint64 // the number of the move whose edges are awaited, or 0
 	operations int    // the unfinished Operate calls
+	released   []*sub // the subscriptions that were released while holding
 }
 
 func (r *relocation) suspended() bool { return r.holding || r.arriving > 0 }
@@ -108,7 +109,12 @@ func (e *Engine) Hold(ctx context.Context, id queue.ID, number uint64) error {
 		e.hasHeld.Store(true)
 		h := &hold{q: q, ctx: ctx, number: number, began: time.Now()}
 		h.end = func(err error) {
-			q.holding = false
+			if err == nil { // any earlier, an edge could leave a queue that the next leader still serves
+				for _, s := range q.released {
+					s.at.out.Send(Cancelled{Sub: s.id, Err: ErrRelocated})
+				}
+			}
+			q.holding, q.released = false, nil
 			e.holds.Add(-1)
 			e.touched(id)
 			done(nil, err)

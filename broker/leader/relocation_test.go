@@ -2,29 +2,60 @@ package leader_test
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/transient"
 )
 
-// The edge must keep the settlement, because the hold may precede it in the log.
+// holdDelayingLog commits nothing from the first step of a move onward, until resume is called.
+type holdDelayingLog struct {
+	*transient.Log
+	mu      sync.Mutex
+	delayed []func()
+	resumed bool
+}
+
+func (l *holdDelayingLog) Propose(batch []byte, done func([]queue.Result, error)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	commands, _ := queue.Decode(batch) // the log reports a malformed batch
+	relocates := slices.ContainsFunc(commands, func(c queue.Command) bool { _, is := c.(queue.Relocate); return is })
+	if !l.resumed && (relocates || len(l.delayed) > 0) {
+		l.delayed = append(l.delayed, func() { l.Log.Propose(batch, done) })
+		return
+	}
+	l.Log.Propose(batch, done)
+}
+
+func (l *holdDelayingLog) resume() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.resumed = true
+	for _, propose := range l.delayed {
+		propose()
+	}
+}
+
+// The edge must keep the settlement, because the hold may precede it in the log. It must not leave before the hold is committed, because
+// this leader may fail first. The next leader would then serve the queue without knowing who has the message.
 func TestAGetThatIsSettledDuringAHoldIsResumed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &slowLog{}
+		log := &holdDelayingLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.publish("1")
 		at, o := r.connect("a", leader.Get{Sub: 1, Queue: q1})
 		want(t, "get", o.take(), "1:got true 1 left 0")
-		log.hold(true)
 		held := make(chan error, 1)
 		go func() { held <- r.engine.Hold(t.Context(), q1, 1) }()
 		synctest.Wait()
 		request(t, at, settle(1, 1, leader.Ack, 1, 1), leader.Release{Sub: 1})
-		synctest.Wait()
-		log.hold(false)
+		want(t, "before the hold is committed", o.take())
+		log.resume()
 		must(t, <-held)
 		if got := o.take(); len(got) == 0 || got[0] != "1:cancelled "+leader.ErrRelocated.Error() {
 			t.Errorf("the edge has got %q", got)

@@ -204,6 +204,8 @@ func (r *rig) start(cfg leader.Config) {
 	switch log := cfg.Log.(type) {
 	case *slowLog:
 		log.Log = r.log
+	case *holdDelayingLog:
+		log.Log = r.log
 	case *stepLog:
 		log.Log = r.log
 	case *heldLog:
