@@ -101,9 +101,9 @@ func (t *Transport) checkSnapshotHistory(head *pb.RaftSnapshotHead) (replaced *r
 	if t.divergence.compared.Load() || (t.entries.GetLog(head.LastLogIndex, &e) == nil && e.Term == head.LastLogTerm) {
 		return nil, nil // checkHistory sees the entries that follow the snapshot
 	}
-	commands := 0
+	commands, unreadable := 0, false // an unreadable entry may be a command
 	for index := t.divergence.opened.index; index > applied.index && replaced == nil; index-- {
-		if t.entries.GetLog(index, &e) != nil || (commands == 0 && !skippedAfter(head.Term, &e)) {
+		if unreadable = t.entries.GetLog(index, &e) != nil; unreadable || (commands == 0 && !skippedAfter(head.Term, &e)) {
 			break
 		}
 		if e.Type != raft.LogCommand || (t.group != 0 && len(e.Data) == emptyBatchBytes) {
@@ -113,7 +113,7 @@ func (t *Transport) checkSnapshotHistory(head *pb.RaftSnapshotHead) (replaced *r
 			replaced = &e
 		}
 	}
-	if commands == 0 {
+	if commands == 0 && !unreadable {
 		return nil, nil
 	}
 	return replaced, t.all.cfg.Replacing(t.group, head.LastLogIndex)

@@ -163,11 +163,13 @@ func TestASnapshotThatReplacesEarlierEntriesIsNoticed(t *testing.T) {
 		shared    uint64 // the leader's last entry of term 2
 		calls     []bool
 		causes    []string
+		corrupt   uint64 // an entry that the follower cannot read
 	}{
-		{"an ordinary leader", false, 2, nil, nil},
-		{"a restarted majority", true, 4, []bool{false}, nil},
-		{"one uncommitted entry", true, 3, []bool{false}, nil},
-		{"a restored majority", true, 2, []bool{false}, []string{"entries_discarded"}},
+		{"an ordinary leader", false, 2, nil, nil, 0},
+		{"a restarted majority", true, 4, []bool{false}, nil, 0},
+		{"one uncommitted entry", true, 3, []bool{false}, nil, 0},
+		{"an unreadable entry", true, 4, []bool{false}, nil, 5},
+		{"a restored majority", true, 2, []bool{false}, []string{"entries_discarded"}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -185,6 +187,9 @@ func TestASnapshotThatReplacesEarlierEntriesIsNoticed(t *testing.T) {
 				from := startNode(t, network, "a@1", 1, history).transports.Transport(1)
 				defer from.Close()
 				m := startMember(t, startNode(t, network, "b@1", 9, found.option, history), 1, voters, store, neverCampaigns)
+				if c.corrupt > 0 {
+					must(t, store.DeleteRange(c.corrupt, c.corrupt))
+				}
 				term := uint64(3)
 				if c.restarted {
 					term = TermFloor(time.Now())
