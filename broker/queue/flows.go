@@ -28,6 +28,7 @@ const (
 	FlowReleased = flow.Released
 	FlowPinned   = flow.Pinned
 	FlowReplay   = flow.Replay
+	FlowDigest   = flow.Digest
 
 	FlowCreate  = flow.Create
 	FlowResume  = flow.Resume
@@ -54,7 +55,7 @@ type ChangeFlows struct {
 func (ChangeFlows) command() {}
 
 // Level returns the lowest level that supports the command.
-func (ChangeFlows) Level() uint64 { return level.Fourth }
+func (c ChangeFlows) Level() uint64 { return c.Changes.Level() }
 
 func (s *State) changeFlows(m moment, c ChangeFlows) Result {
 	s.level = max(s.level, c.Level())
@@ -106,7 +107,6 @@ func (s *State) UnfinishedFlows(from ProducerID, limit int) FlowPage {
 	return s.flows.Unfinished(from, limit)
 }
 
-// appendFlows appends the records and the claims to a snapshot.
 func (s *State) appendFlows(dst []byte) []byte { return s.claims.Append(s.flows.Append(dst)) }
 
 func (s *State) restoreFlows(r *reader) {

@@ -9,6 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/fifo"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
@@ -18,7 +20,7 @@ const (
 	// maxPendingAcks limits the number of pending acknowledgements. A conforming client cannot reach it, because packet IDs have 16 bits.
 	maxPendingAcks = 2 * math.MaxUint16
 	// exchangeBytes estimates the memory of one unreleased QoS 2 packet ID, including its replicated record.
-	exchangeBytes = 128
+	exchangeBytes = 200
 )
 
 // acks acknowledges a client's messages in arrival order. It also tracks the client's inbound QoS 2 handshakes (see type exchange).
@@ -26,8 +28,8 @@ type acks struct {
 	conn *conn
 
 	mu       sync.Mutex
-	pending  fifo[pendingAck]
-	sent     uint64 // number of acknowledgements sent; pending.at(i) has the tag sent+1+i
+	pending  fifo.List[pendingAck]
+	sent     uint64 // number of acknowledgements sent; pending.At(i) has the tag sent+1+i
 	inFlight int    // messages that count against receiveMaximum
 
 	unreleased map[uint16]exchange // by packet ID
@@ -50,7 +52,8 @@ type pendingAck struct {
 // exchange is the state of an inbound QoS 2 message between PUBLISH and PUBREL. It is unrelated to AMQP exchanges.
 type exchange struct {
 	number  uint64 // publish number, used for deduplication in a durable session
-	current bool   // whether the message arrived on this connection
+	sum     digest.Sum
+	current bool // whether the message arrived on this connection
 }
 
 // receipt identifies a message that is owed an acknowledgement.
@@ -58,18 +61,19 @@ type receipt struct {
 	tag       uint64 // tag passed to Confirmed; 0 for QoS 0
 	id        uint16
 	number    uint64
+	sum       digest.Sum
 	resent    bool // an earlier connection recorded the packet ID and may have published the message
 	forwarded bool // this connection has already published the message
 }
 
 // restore loads the unfinished QoS 2 exchanges from a session record.
-func (a *acks) restore(record *mqttstate.Session, staleBelow uint64) {
+func (a *acks) restore(record *mqttstate.Session, staleBelow uint64, digests digest.Stored) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.nextNumber = max(a.nextNumber, record.NextNumber)
 	a.unstaged, a.staleBelow = a.nextNumber, staleBelow
 	for _, in := range record.Inbound {
-		a.setExchange(in.PacketID, exchange{number: in.Number})
+		a.setExchange(in.PacketID, exchange{number: in.Number, sum: digests.Received(in.PacketID)})
 	}
 }
 
@@ -81,15 +85,16 @@ func (a *acks) setExchange(id uint16, e exchange) {
 }
 
 // expect reserves a position in the acknowledgement order for a PUBLISH packet.
-func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
+func (a *acks) expect(qos uint8, id uint16, dup bool, sum digest.Sum) (r receipt, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// A restore or forced recovery can revive a completed QoS 2 handshake. The client may since have reused its packet ID for a new
-		// message. So can a disk that goes back in time, which leaves no sign. Some clients resend without DUP, but all resend first.
-		if !dup && !e.current && (a.resumed || mqttstate.IsRestored(e.number) || e.number < a.staleBelow) {
+		// A restore, a forced recovery or a disk that goes back in time can revive a completed QoS 2 handshake. The client may since have
+		// reused its packet ID for a new message. Some clients resend without DUP, but all resend before they send anything new.
+		isNew := !dup && (a.resumed || mqttstate.IsRestored(e.number) || e.number < a.staleBelow)
+		if !e.current && (isNew || e.sum.Differs(sum)) {
 			known = false
 		}
 		a.resumed = a.resumed || (!known && !dup)
@@ -100,7 +105,7 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 			e.number = a.nextNumber
 			a.nextNumber++
 		}
-		r = receipt{number: e.number, resent: known, forwarded: e.current}
+		r = receipt{number: e.number, sum: sum, resent: known, forwarded: e.current}
 		ack.kind, ack.ready = packet.PUBREC, e.current
 		a.setExchange(id, exchange{number: e.number, current: true})
 	}
@@ -110,7 +115,7 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 			return r, packet.Errorf(packet.ReceiveMaximumExceeded, "more than %d QoS 1 and 2 messages are in flight", receiveMaximum)
 		}
 	}
-	r.id, r.tag = id, a.sent+1+uint64(a.pending.len())
+	r.id, r.tag = id, a.sent+1+uint64(a.pending.Len())
 	return r, a.add(ack)
 }
 
@@ -149,10 +154,10 @@ func (a *acks) forget(id uint16) bool {
 }
 
 func (a *acks) add(ack pendingAck) error {
-	if a.pending.len() == maxPendingAcks {
+	if a.pending.Len() == maxPendingAcks {
 		return packet.Errorf(packet.QuotaExceeded, "more than %d packets wait for an acknowledgement", maxPendingAcks)
 	}
-	a.pending.push(ack)
+	a.pending.Push(ack)
 	a.sendReady()
 	return nil
 }
@@ -184,7 +189,7 @@ func (a *acks) unstage(next uint64) (floor uint64) {
 	return floor
 }
 
-func (a *acks) at(tag uint64) *pendingAck { return a.pending.at(int(tag - a.sent - 1)) }
+func (a *acks) at(tag uint64) *pendingAck { return a.pending.At(int(tag - a.sent - 1)) }
 
 func (a *acks) markUnroutable(tag uint64) {
 	a.mu.Lock()
@@ -249,8 +254,8 @@ func (a *acks) refuse(tag uint64, reason packet.Reason) {
 }
 
 func (a *acks) sendReady() {
-	for a.pending.len() > 0 && a.pending.at(0).ready {
-		ack := a.pending.pop()
+	for a.pending.Len() > 0 && a.pending.At(0).ready {
+		ack := a.pending.Pop()
 		a.sent++
 		if ack.kind == packet.PUBACK {
 			a.inFlight--
@@ -266,5 +271,5 @@ func (a *acks) sendReady() {
 func (a *acks) count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.pending.len()
+	return a.pending.Len()
 }

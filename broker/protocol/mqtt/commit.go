@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/budget"
@@ -79,6 +80,7 @@ func (c *conn) submitSteps(ctx context.Context, b *batch) error {
 	for i := range b.messages {
 		if m := &b.messages[i]; m.QoS == 2 && c.session.durable && !m.resent && !m.refused {
 			u.Receive = append(u.Receive, mqttstate.Inbound{PacketID: m.id, Number: m.number})
+			b.digests.Received = append(b.digests.Received, m.sum)
 		}
 	}
 	if len(u.Receive)+len(u.Forget)+len(u.Release) == 0 {
@@ -90,7 +92,7 @@ func (c *conn) submitSteps(ctx context.Context, b *batch) error {
 	outcome := make(chan error, 1)
 	pending, completed := context.WithCancel(ctx)
 	b.outcome, b.pending = outcome, pending
-	c.flows.submit(*u, func(err error) {
+	c.flows.submitWithDigests(*u, b.digests, func(err error) {
 		outcome <- err
 		completed()
 		c.in.Interrupt()
@@ -192,6 +194,7 @@ func (b *batch) releaseMemory() {
 type batch struct {
 	messages []staged
 	update   mqttstate.Update
+	digests  digest.Steps
 
 	kept      int // the number of messages that were copied out of the read buffer
 	keptBytes int

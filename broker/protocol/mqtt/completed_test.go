@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/seqset"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	mc "github.com/warrenmq/warren/test/mqttclient"
@@ -119,7 +120,7 @@ func TestPubcompIsRememberedIfTheMessageHasLeftTheQueue(t *testing.T) {
 }
 
 func TestScatteredCompletedMessagesAreNotDeliveredAgain(t *testing.T) {
-	const messages = 2 * (maxSeqRanges + 2) // every other one is completed, which takes more ranges than source.finished has
+	const messages = 2 * (seqset.MaxRanges + 2) // every other one is completed, which takes more ranges than source.finished has
 	for _, reconnect := range []bool{false, true} {
 		t.Run(fmt.Sprint("reconnect=", reconnect), func(t *testing.T) {
 			runWithBothStores(t, func(t *testing.T, r *rig) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/fifo"
 	"github.com/warrenmq/warren/internal/budget"
 )
 
@@ -49,7 +50,7 @@ func (p *sharedPayload) release() {
 // feedMemory is the memory of one client's unwritten feed messages. It is guarded by outbox.mu.
 type feedMemory struct {
 	queued, written int64 // total cost of all messages so far
-	large           fifo[queuedPayload]
+	large           fifo.List[queuedPayload]
 	largeBytes      int64           // total cost of the messages in large
 	small           *budget.Account // nil unless small messages are charged
 }
@@ -68,7 +69,7 @@ func (m *feedMemory) hold(memory *budget.Budget, vhost string, it *item, shared 
 			return false
 		}
 		shared.users.Add(1)
-		m.large.push(queuedPayload{shared, it.cost, m.queued + it.cost})
+		m.large.Push(queuedPayload{shared, it.cost, m.queued + it.cost})
 		m.largeBytes += it.cost
 	case busy && memory != nil:
 		fits := m.chargeSmall(memory, vhost, m.smallBytes()+it.cost)
@@ -97,8 +98,8 @@ func (m *feedMemory) chargeSmall(memory *budget.Budget, vhost string, total int6
 // release frees the memory of the oldest messages, which have the given total cost.
 func (m *feedMemory) release(cost int64) {
 	m.written = min(m.written+cost, m.queued)
-	for m.large.len() > 0 && m.large.at(0).end <= m.written {
-		p := m.large.pop()
+	for m.large.Len() > 0 && m.large.At(0).end <= m.written {
+		p := m.large.Pop()
 		m.largeBytes -= p.cost
 		p.release()
 	}

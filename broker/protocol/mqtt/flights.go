@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
@@ -37,6 +38,7 @@ type flight struct {
 	from  *source // nil for a retained message
 	seq   uint64
 	lease *leader.Lease
+	sum   digest.Sum // set for QoS 2 in a durable session
 	qos   uint8
 	step  step
 	held  bool // true if the queue delivered the message to this connection; false if only the session record lists it
@@ -107,8 +109,9 @@ func (b *outbox) received(ack *packet.Ack, f flight) {
 		return
 	case f.step == published && c.session.durable && ack.ID <= queueIDs:
 		f.step, f.noted = releasing, true
-		u := &c.openBatch().update
-		u.Release = append(u.Release, b.queue.delivery(f.seq))
+		open := c.openBatch()
+		open.update.Release = append(open.update.Release, b.queue.delivery(f.seq))
+		open.digests.Released = append(open.digests.Released, f.sum)
 	case f.step == published && b.replay.noteOf(ack.ID) != nil:
 		f.step = releasing
 		b.replay.journal.release(b.replay.noteOf(ack.ID))
@@ -156,7 +159,7 @@ func (b *outbox) finish(id uint16, f flight, rejected bool) {
 		return
 	}
 	s.inFlight--
-	s.finished.add(f.seq)
+	s.finished.Add(f.seq)
 	if f.held {
 		s.credit++
 		if rejected {

@@ -6,8 +6,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // flowWriter stores the unfinished QoS flows of a durable session. The flows start in the session's record in the meta
@@ -19,6 +22,9 @@ type flowWriter struct {
 	conn   *conn
 	inMeta atomic.Int32 // number of updates in flight to the meta group
 
+	storesDigests bool          // whether the session has a record, at a cluster level that has digests
+	loaded        digest.Stored // the digests that resume found
+
 	mu      sync.Mutex
 	group   uint64        // 0 for the meta group
 	updates uint64        // the number of updates that were sent to the queue group
@@ -28,8 +34,9 @@ type flowWriter struct {
 }
 
 type heldUpdate struct {
-	update mqttstate.Update
-	done   func(error)
+	update  mqttstate.Update
+	digests digest.Steps
+	done    func(error)
 }
 
 var errFlowsLost = fmt.Errorf("%w: a queue group lacks part of this session's QoS 2 state; reconnect", mqttstate.ErrUnavailable)
@@ -50,6 +57,7 @@ func flowError(r queue.FlowResult, err error) error {
 // resume loads the session's flows from their queue group into record. It also fences off the session's earlier connections in that group.
 // For staleBelow, see mqttstate.Session.LoadFlows.
 func (w *flowWriter) resume(ctx context.Context, record *mqttstate.Session) (staleBelow uint64, err error) {
+	w.conn.server.node.Definitions.View(func(t *topology.Topology) { w.storesDigests = t.Level() >= level.Seventh })
 	if record.Flows.Group == 0 {
 		return 0, nil
 	}
@@ -57,7 +65,7 @@ func (w *flowWriter) resume(ctx context.Context, record *mqttstate.Session) (sta
 	if err != nil {
 		return 0, err
 	}
-	w.group = record.Flows.Group // no other goroutine uses the writer yet
+	w.group, w.loaded = record.Flows.Group, digest.Load(stored) // no other goroutine uses the writer yet
 	return record.LoadFlows(stored), nil
 }
 
@@ -78,18 +86,23 @@ func (w *flowWriter) takeRecord(ctx context.Context, group uint64, change queue.
 // submit stores an update, preserving submission order. Any goroutine may call submit. The callback must not block or submit another
 // update.
 func (w *flowWriter) submit(u mqttstate.Update, done func(error)) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.submitLocked(u, done)
+	w.submitWithDigests(u, digest.Steps{}, done)
 }
 
-func (w *flowWriter) submitLocked(u mqttstate.Update, done func(error)) {
+// submitWithDigests is submit for an update that starts QoS 2 steps. Only a queue group stores their digests.
+func (w *flowWriter) submitWithDigests(u mqttstate.Update, digests digest.Steps, done func(error)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.submitLocked(u, digests, done)
+}
+
+func (w *flowWriter) submitLocked(u mqttstate.Update, digests digest.Steps, done func(error)) {
 	c := w.conn
 	switch {
 	case w.failed != nil:
 		done(w.failed)
 	case w.moving != nil:
-		w.held = append(w.held, heldUpdate{u, done})
+		w.held = append(w.held, heldUpdate{u, digests, done})
 	case w.group == 0:
 		u.Key, u.Generation = c.key, c.session.generation
 		w.inMeta.Add(1)
@@ -98,7 +111,7 @@ func (w *flowWriter) submitLocked(u mqttstate.Update, done func(error)) {
 			done(err)
 		})
 	default:
-		w.submitToGroup(u.FlowChange(), done)
+		w.submitToGroup(digests.AddTo(u.FlowChange()), done)
 	}
 }
 
@@ -154,7 +167,7 @@ func (w *flowWriter) moveIfPossible(ctx context.Context) error {
 	close(w.moving)
 	w.moving, w.group, w.failed = nil, group, err
 	for _, h := range w.held {
-		w.submitLocked(h.update, h.done)
+		w.submitLocked(h.update, h.digests, h.done)
 	}
 	w.held = nil
 	return err

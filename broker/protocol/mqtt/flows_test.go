@@ -37,15 +37,17 @@ func (r *rig) withFlows(clusterLevel uint64) *memoryFlows {
 	return f
 }
 
-// runWithBothStores runs a test twice, storing the QoS 2 steps first in the meta group and then in a queue group.
+// runWithBothStores runs a test with the QoS 2 steps in the meta group, and with them in a queue group.
 func runWithBothStores(t *testing.T, test func(*testing.T, *rig)) {
 	t.Run("meta group", func(t *testing.T) { run(t, test) })
-	t.Run("queue group", func(t *testing.T) {
-		run(t, func(t *testing.T, r *rig) {
-			r.withFlows(level.Fourth)
-			test(t, r)
+	for name, clusterLevel := range map[string]uint64{"queue group": level.Fourth, "queue group with digests": level.Seventh} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, r *rig) {
+				r.withFlows(clusterLevel)
+				test(t, r)
+			})
 		})
-	})
+	}
 }
 
 func (f *memoryFlows) Enabled() bool { return f.meta.Level.Load() >= level.Fourth }
@@ -314,6 +316,63 @@ func TestAHandshakeThatARevertRevivesDropsNoNewMessage(t *testing.T) {
 			t.Errorf("the messages have the numbers %v, so a queue would drop the second as a duplicate", numbers)
 		}
 	})
+}
+
+func TestARevivedHandshakeMatchesOnlyItsOwnMessage(t *testing.T) {
+	for _, test := range []struct {
+		topic, payload string
+		dup, isNew     bool
+	}{{"t", "old", false, false}, {"t", "old", true, false}, {"t", "new", false, true}, {"t", "new", true, true}, {"u", "old", true, true}} {
+		run(t, func(t *testing.T, r *rig) {
+			flows := r.withFlows(level.Seventh)
+			var numbers []uint64
+			r.bindQueue("*")
+			r.OnPublish = func(_ context.Context, m *queue.Message) error {
+				numbers = append(numbers, m.Stamp.Number)
+				return nil
+			}
+			c := r.connect(v5, mc.Persistent("c"))
+			c.send(mc.Publish(1, "t", "old", 2)).expect("PUBREC #1")
+			c.drop()
+			next := mc.Publish(1, test.topic, test.payload, 2)
+			next.Dup = test.dup
+			c = r.open(v5, mc.Persistent("c"), "CONNACK present")
+			c.send(next).expect("PUBREC #1")
+			if len(numbers) != 2 || (numbers[1] > numbers[0]) != test.isNew {
+				t.Errorf("%+v: the messages have the numbers %v", test, numbers)
+			}
+			c.send(mc.Ack(packet.PUBREL, 1)).expect("PUBCOMP #1")
+			if left := must(flows.Unfinished(t.Context(), 1)); len(left) > 0 {
+				t.Errorf("the record still has %v", left)
+			}
+		})
+	}
+}
+
+// The session's queue has gone back without the group of its flows, and has given the number of a released message to a new one.
+func TestAReleasedNumberDoesNotHideANewMessage(t *testing.T) {
+	for _, completed := range []bool{false, true} {
+		run(t, func(t *testing.T, r *rig) {
+			flows := r.withFlows(level.Seventh)
+			queues := r.withLaggingQueues()
+			r.releaseAndDrop()
+			record := must(flows.Unfinished(t.Context(), 1))[0]
+			record.Flows[0].Value++ // the digest of another message
+			flows.locked(func() { flows.state = queue.NewState() })
+			flows.Submit(1, queue.FlowChange{Action: queue.FlowCreate, Session: record.FlowSession, Add: record.Flows}, func(queue.FlowResult, error) {})
+
+			queues.unattached.Store(completed)
+			c := r.open(v5, mc.Persistent("c"), "CONNACK present")
+			c.expectOnly("PUBREL #1")
+			c.send(mc.Ack(packet.PUBCOMP, 1))
+			time.Sleep(time.Second)
+			queues.unattached.Store(false)
+			c.expect("PUBLISH #1 a=x q2 dup")
+			c.send(mc.Ack(packet.PUBREC, 1)).expect("PUBREL #1")
+			c.send(mc.Ack(packet.PUBCOMP, 1)).expectOnly()
+			r.expectNothingLeft()
+		})
+	}
 }
 
 func TestPacketsThatArriveDuringACommitShareTheNextCommit(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/fifo"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/seqset"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -28,8 +30,8 @@ const refusedPause = time.Second
 
 type handoverState struct {
 	running   bool
-	unclaimed seqSet // redelivered messages not claimed by another session; they are sent without a handover
-	retried   seqSet // messages to retry after a failed handover; they may already have a claim
+	unclaimed seqset.Set // redelivered messages not claimed by another session; they are sent without a handover
+	retried   seqset.Set // messages to retry after a failed handover; they may already have a claim
 	// progress paces the moves from a shared queue into the session's own queue. On the own queue's source, it counts the messages sent to
 	// the client. On a shared queue's source, it holds the value of that counter at the last move.
 	progress int
@@ -50,7 +52,7 @@ type transfer struct {
 func (s *source) keeps(g grant) bool { return g.qos == 2 && s.box.conn.session.durable }
 
 func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) bool {
-	return g.matched && m.QoS == 2 && (s.keeps(g) || (d.Redelivered && !s.handover.unclaimed.has(d.Seq)))
+	return g.matched && m.QoS == 2 && (s.keeps(g) || (d.Redelivered && !s.handover.unclaimed.Has(d.Seq)))
 }
 
 // startHandover starts moving the QoS 2 messages at the front of s.pending from the shared queue to a session's queue. It holds off while
@@ -58,14 +60,14 @@ func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) boo
 func (s *source) startHandover() {
 	c := s.box.conn
 	if q := s.box.queue; q != nil && c.session.durable {
-		if q.sub == nil || (q.pending.len() > 0 && q.handover.progress-s.handover.progress < 2*c.settings.window) {
+		if q.sub == nil || (q.pending.Len() > 0 && q.handover.progress-s.handover.progress < 2*c.settings.window) {
 			return
 		}
 		s.handover.progress = q.handover.progress
 	}
 	var transfers []*transfer
-	for s.pending.len() > 0 && len(transfers) < maxSeqRanges {
-		t := &transfer{delivery: *s.pending.at(0), outcome: leader.Interrupt}
+	for s.pending.Len() > 0 && len(transfers) < seqset.MaxRanges {
+		t := &transfer{delivery: *s.pending.At(0), outcome: leader.Interrupt}
 		t.message = s.decoder.Decode(&t.delivery.Message)
 		g := s.sharedGrant(&t.delivery, &t.message)
 		if !s.needsClaim(&t.delivery, &t.message, g) {
@@ -73,7 +75,7 @@ func (s *source) startHandover() {
 		}
 		t.keep = s.keeps(g)
 		transfers = append(transfers, t)
-		s.pending.pop()
+		s.pending.Pop()
 	}
 	s.handover.running = true
 	share := s.share
@@ -173,23 +175,23 @@ func (s *source) finishHandover(transfers []*transfer) {
 	grouped := s.subscriber.HasGroups()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var pending fifo[leader.Delivery]
+	var pending fifo.List[leader.Delivery]
 	for _, t := range transfers {
 		if t.outcome == 0 && !t.keep {
-			s.handover.unclaimed.add(t.delivery.Seq)
-			pending.push(t.delivery)
+			s.handover.unclaimed.Add(t.delivery.Seq)
+			pending.Push(t.delivery)
 		} else if t.outcome == leader.Ack {
 			s.discard(&t.delivery, leader.Ack)
 		} else if grouped && t.outcome == leader.Interrupt && !t.delivery.Lease.Expired(time.Now()) {
 			t.delivery.Redelivered = true
-			s.handover.retried.add(t.delivery.Seq)
-			pending.push(t.delivery) // retry locally, because the other pending messages would overtake a requeued message
+			s.handover.retried.Add(t.delivery.Seq)
+			pending.Push(t.delivery) // retry locally, because the other pending messages would overtake a requeued message
 		} else {
 			s.discard(&t.delivery, leader.Interrupt)
 		}
 	}
-	for s.pending.len() > 0 {
-		pending.push(s.pending.pop())
+	for s.pending.Len() > 0 {
+		pending.Push(s.pending.Pop())
 	}
 	s.pending, s.handover.running = pending, false
 	s.flushSettlements()
@@ -198,8 +200,8 @@ func (s *source) finishHandover(transfers []*transfer) {
 
 // returnPending requeues the unsent messages.
 func (s *source) returnPending() {
-	for s.pending.len() > 0 {
-		d := s.pending.pop()
+	for s.pending.Len() > 0 {
+		d := s.pending.Pop()
 		s.subscriber.Memory.Release(d.Cost())
 		s.settle(d.Seq, s.unsentOutcome(d.Seq))
 	}
@@ -208,7 +210,7 @@ func (s *source) returnPending() {
 // unsentOutcome returns the outcome that requeues an unsent message. If a session may have claimed a shared message, the message is flagged
 // as redelivered, because other members look for a claim only on redeliveries.
 func (s *source) unsentOutcome(seq uint64) leader.Outcome {
-	if s.handover.retried.has(seq) {
+	if s.handover.retried.Has(seq) {
 		return leader.Interrupt
 	}
 	return leader.Unseen

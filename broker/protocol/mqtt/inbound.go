@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -55,8 +56,12 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 			return err
 		}
 	}
+	var sum digest.Sum
+	if p.QoS == 2 && c.flows.storesDigests {
+		sum = digest.Of(in.Topic, in.Payload)
+	}
 	if p.QoS > 0 {
-		if in.receipt, err = c.acks.expect(p.QoS, p.ID, p.Dup); err != nil || in.forwarded {
+		if in.receipt, err = c.acks.expect(p.QoS, p.ID, p.Dup, sum); err != nil || in.forwarded {
 			return err
 		}
 	}

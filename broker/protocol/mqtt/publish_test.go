@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
@@ -63,11 +64,15 @@ func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
 func TestResentQoS2MessageKeepsItsProducerSequenceNumber(t *testing.T) {
 	runWithBothStores(t, func(t *testing.T, r *rig) {
 		var stamps []string
+		var skipped uint64 // from level 7, the numbers start at the clock
 		r.OnPublish = func(_ context.Context, m *queue.Message) error {
+			if len(stamps) == 0 && r.state.Level.Load() >= level.Seventh {
+				skipped = m.Stamp.Number - 1
+			}
 			if record := r.record("c"); m.Stamp.Producer != record.Producer || len(record.Inbound) == 0 {
 				t.Error("published before the record has the packet ID")
 			}
-			stamps = append(stamps, fmt.Sprintf("%s:%d/%d", m.Body, m.Stamp.Number, m.Stamp.Floor))
+			stamps = append(stamps, fmt.Sprintf("%s:%d/%d", m.Body, m.Stamp.Number-skipped, m.Stamp.Floor-skipped))
 			return nil
 		}
 		r.bindQueue("t")

@@ -199,9 +199,9 @@ func (s *Server) leadersDrain() (supported bool) {
 // countOlder returns the number of unsent messages that must precede the page: everything through the last retained update or redelivery.
 // Ready messages are still on the leader and cannot be inspected, so if there are any, all messages count.
 func (q *sessionQueue) countOlder(ready uint64) uint64 {
-	n := q.pending.len()
+	n := q.pending.Len()
 	for ; ready == 0 && n > 0; n-- {
-		if d := q.pending.at(n - 1); d.Redelivered || q.decoder.Decode(&d.Message).Retain {
+		if d := q.pending.At(n - 1); d.Redelivered || q.decoder.Decode(&d.Message).Retain {
 			break
 		}
 	}
@@ -214,15 +214,15 @@ func (r *replay) sendOlder() {
 		return
 	}
 	p, q := r.page, r.box.queue
-	for p.older > 0 && q.pending.len() > 0 && r.box.hasRoom() {
-		d := q.pending.at(0)
+	for p.older > 0 && q.pending.Len() > 0 && r.box.hasRoom() {
+		d := q.pending.At(0)
 		if len(p.resends) > 0 && d.Seq > p.resends[0].after {
 			p.older = 0
 			break
 		}
 		// After a leader change, the queue can deliver a waiting message twice. p.older includes it only once, so a repeat must not count.
 		_, _, inFlight := q.findFlight(d)
-		repeated := inFlight || q.finished.has(d.Seq)
+		repeated := inFlight || q.finished.Has(d.Seq)
 		sent := q.sendNext()
 		if !sent {
 			break

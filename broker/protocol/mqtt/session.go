@@ -127,7 +127,7 @@ func (c *conn) openRecord(ctx context.Context, open mqttstate.Open) (mqttstate.R
 	}
 	c.session.generation, c.session.producer = result.Session.Generation, result.Session.Producer
 	staleBelow, err := c.flows.resume(ctx, result.Session)
-	c.acks.restore(result.Session, staleBelow)
+	c.acks.restore(result.Session, staleBelow, c.flows.loaded)
 	return result, err
 }
 

@@ -92,7 +92,7 @@ func (q *sessionQueue) restore(record *mqttstate.Session) {
 		delete(q.pinned, d.Seq)
 		q.lowerFloor(d.Seq)
 		if record.Completed(d) {
-			q.finished.add(d.Seq)
+			q.finished.Add(d.Seq)
 			q.linger(d.Seq, true)
 		} else {
 			delete(q.uncertain, d.Seq)
@@ -146,6 +146,9 @@ func (q *sessionQueue) unrecorded() (marks []mqttstate.Pinned) {
 // order, so an older message that has not arrived by now is gone. This holds only if d was published over MQTT, because other protocols can
 // set a priority that lets d overtake older messages.
 func (q *sessionQueue) arrived(d *leader.Delivery) {
+	if q.box.conn.flows.loaded.Replaced(q.subscriber.Queue.ID, d.Seq, &d.Message) {
+		q.forgetReleased(d.Seq)
+	}
 	if len(q.uncertain) == 0 {
 		return
 	}
@@ -157,6 +160,19 @@ func (q *sessionQueue) arrived(d *leader.Delivery) {
 			q.scheduleSweep()
 		}
 	}
+}
+
+// forgetReleased drops a released message of an abandoned history, because the queue has given its number to a new message. That message
+// waits until PUBCOMP frees the packet ID.
+func (q *sessionQueue) forgetReleased(seq uint64) {
+	b := q.box
+	if f, ok := b.flights[queueID(seq)]; ok && f.seq == seq {
+		q.inFlight--
+		b.flights[queueID(seq)] = flight{qos: 2, step: released}
+	}
+	q.finished = nil
+	delete(q.lingering, seq)
+	b.conn.flows.submit(mqttstate.Update{Complete: []mqttstate.Delivery{q.delivery(seq)}}, b.conn.stopOnError)
 }
 
 func isFromMQTT(d *leader.Delivery) bool {
@@ -183,7 +199,7 @@ func (q *sessionQueue) send(d *leader.Delivery) bool {
 	q.highest = max(q.highest, d.Seq)
 	q.lowerFloor(d.Seq)
 	q.source.send(d, &m, g, dup, noted)
-	if noted && q.finished.has(d.Seq) {
+	if noted && q.finished.Has(d.Seq) {
 		q.completed(completion{seq: d.Seq, lease: d.Lease}, true)
 	}
 	q.handover.progress++
@@ -374,8 +390,8 @@ func (q *sessionQueue) pinPending() (pins []mqttstate.Pinned) {
 	if q.before == nil || q.sub == nil {
 		return nil
 	}
-	for i := range q.pending.len() {
-		d := q.pending.at(i)
+	for i := range q.pending.Len() {
+		d := q.pending.At(i)
 		if _, pinned := q.pinned[d.Seq]; pinned || !d.Redelivered {
 			continue
 		}

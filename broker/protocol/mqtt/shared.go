@@ -135,7 +135,7 @@ func (s *source) sendShared(d *leader.Delivery) bool {
 		return false
 	}
 	s.send(d, &m, g, false, false)
-	s.pending.pop()
+	s.pending.Pop()
 	return true
 }
 

@@ -10,6 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/fifo"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/seqset"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/backoff"
@@ -36,11 +39,11 @@ type source struct {
 	share      *subscription     // nil for the session's queue
 	decoder    convert.Decoder
 
-	pending  fifo[leader.Delivery] // not sent yet
+	pending  fifo.List[leader.Delivery] // not sent yet
 	inFlight int
 	// finished holds the sequence numbers of the messages completed on this connection. The queue may redeliver these messages after losing
 	// contact with this node, but the client must not receive them twice.
-	finished   seqSet
+	finished   seqset.Set
 	handover   handoverState
 	reclaiming reclaimState
 
@@ -106,7 +109,7 @@ func (s *source) tryAttach(ctx context.Context) error {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
 	early := s.pending
-	s.pending = (fifo[leader.Delivery]{})
+	s.pending = (fifo.List[leader.Delivery]{})
 	if err != nil {
 		return err
 	}
@@ -118,7 +121,7 @@ func (s *source) tryAttach(ctx context.Context) error {
 	}
 	s.subscriber.Memory.OnReclaim(s.reclaim)
 	s.box.replay.notify()
-	s.receive(early.items)
+	s.receive(early.All())
 	return nil
 }
 
@@ -127,7 +130,9 @@ func (s *source) Deliver(ds []leader.Delivery) {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
 	if s.sub == nil {
-		s.pending.items = append(s.pending.items, ds...)
+		for _, d := range ds {
+			s.pending.Push(d)
+		}
 	} else if !s.released {
 		s.receive(ds)
 	} else {
@@ -157,7 +162,7 @@ func (s *source) receive(ds []leader.Delivery) {
 			s.box.queue.arrived(&ds[i])
 		}
 		if !s.absorb(&ds[i]) {
-			s.pending.push(ds[i])
+			s.pending.Push(ds[i])
 		}
 	}
 	if s.share == nil {
@@ -170,7 +175,7 @@ func (s *source) receive(ds []leader.Delivery) {
 
 // absorb reports whether d is a redelivery of an in-flight or finished message. If so, it handles d without resending the message.
 func (s *source) absorb(d *leader.Delivery) bool {
-	if s.finished.has(d.Seq) || (s.share == nil && s.box.queue.lingers(d.Seq)) {
+	if s.finished.Has(d.Seq) || (s.share == nil && s.box.queue.lingers(d.Seq)) {
 		s.discard(d, leader.Ack)
 		if s.share == nil {
 			s.box.queue.completed(completion{seq: d.Seq, lease: d.Lease}, true)
@@ -207,10 +212,10 @@ func (s *source) findFlight(d *leader.Delivery) (uint16, flight, bool) {
 
 // sendNext sends or discards the first pending message. It returns false if there is none or the message must wait.
 func (s *source) sendNext() bool {
-	if s.sub == nil || s.pending.len() == 0 || s.leaving {
+	if s.sub == nil || s.pending.Len() == 0 || s.leaving {
 		return false
 	}
-	d := s.pending.at(0)
+	d := s.pending.At(0)
 	switch {
 	case s.absorb(d):
 	case s.share != nil:
@@ -218,7 +223,7 @@ func (s *source) sendNext() bool {
 	case !s.box.queue.send(d):
 		return false
 	}
-	s.pending.pop()
+	s.pending.Pop()
 	return true
 }
 
@@ -238,7 +243,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 		s.discard(d, leader.Reject)
 	case g.qos == 0:
 		s.write(d, &it)
-		s.finished.add(d.Seq)
+		s.finished.Add(d.Seq)
 		s.settle(d.Seq, leader.Ack)
 		s.credit++
 		if !s.widened && s.share == nil {
@@ -249,7 +254,11 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 		if s.share != nil {
 			it.id = b.localID()
 		}
-		b.addFlight(it.id, flight{from: s, seq: d.Seq, lease: d.Lease, qos: g.qos, held: true, noted: noted})
+		f := flight{from: s, seq: d.Seq, lease: d.Lease, qos: g.qos, held: true, noted: noted}
+		if g.qos == 2 && b.conn.flows.storesDigests {
+			f.sum = digest.Of(d.Message.RoutingKey, d.Message.Body)
+		}
+		b.addFlight(it.id, f)
 		s.write(d, &it)
 	}
 }
@@ -264,7 +273,7 @@ func (s *source) write(d *leader.Delivery, it *item) {
 // discard settles a message without sending it, and refunds the message's credit.
 func (s *source) discard(d *leader.Delivery, outcome leader.Outcome) {
 	if outcome != leader.Interrupt {
-		s.finished.add(d.Seq)
+		s.finished.Add(d.Seq)
 	}
 	s.settle(d.Seq, outcome)
 	s.credit++
@@ -336,8 +345,8 @@ func (s *source) release() {
 		if len(s.handover.retried) > 0 {
 			s.returnPending()
 		}
-		for s.pending.len() > 0 {
-			d := s.pending.pop()
+		for s.pending.Len() > 0 {
+			d := s.pending.Pop()
 			s.subscriber.Memory.Release(d.Cost())
 		}
 		s.flushSettlements()
@@ -381,7 +390,7 @@ func (s *source) reclaim() {
 // earlier messages back into s.pending, and a replay's count of ready messages would miss the messages requeued during the count.
 func (s *source) canRequeuePending() bool {
 	active := s.sub != nil && !s.leaving && !s.released && !s.box.closed
-	return active && s.pending.len() > 0 && !s.handover.running && s.reclaiming.counts == 0
+	return active && s.pending.Len() > 0 && !s.handover.running && s.reclaiming.counts == 0
 }
 
 // finishReclaim requeues the unsent messages. It is called after the last delivery has arrived.
@@ -390,7 +399,7 @@ func (s *source) finishReclaim() {
 	defer s.box.mu.Unlock()
 	s.reclaiming.draining = false
 	for s.canRequeuePending() {
-		d := s.pending.pop()
+		d := s.pending.Pop()
 		alreadySent := s.absorb(&d) // after a leader change, a message can be both in flight and pending
 		if !alreadySent {
 			s.settle(d.Seq, s.unsentOutcome(d.Seq))

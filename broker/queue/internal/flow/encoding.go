@@ -77,7 +77,7 @@ func (k *FlowKey) append(dst []byte) []byte {
 }
 
 func readKey(r *varint.Reader) FlowKey {
-	return FlowKey{Kind: varint.ReadEnum(r, Replay), Queue: ident.ID(r.Uvarint()), ID: r.Uvarint()}
+	return FlowKey{Kind: varint.ReadEnum(r, Digest), Queue: ident.ID(r.Uvarint()), ID: r.Uvarint()}
 }
 
 func (f *Flow) append(dst []byte) []byte {

@@ -10,7 +10,9 @@ package flow
 
 import (
 	"cmp"
+	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
 )
 
@@ -20,15 +22,16 @@ type Kind uint8
 // The kinds of flows. The numbers are stored in the log.
 const (
 	Inbound  Kind = iota + 1 // waiting for PUBREL; ID is the packet ID, and Value is the publish number
-	Released                 // awaits PUBCOMP; ID is the message's sequence number
+	Released                 // awaits PUBCOMP; ID is the message's sequence number, and Value is its digest or 0
 	Pinned                   // must be resent with the QoS in Value; ID is the message's sequence number
 	Replay                   // Data is a note on the replay of retained messages; ID is the note's number
+	Digest                   // Value is the digest of the Inbound message with the same ID, and is removed with it; needs level 7
 )
 
 // FlowKey identifies a flow within a session.
 type FlowKey struct {
 	Kind  Kind
-	Queue ident.ID // 0 for Inbound and Replay
+	Queue ident.ID // only for Released and Pinned
 	ID    uint64
 }
 
@@ -92,6 +95,16 @@ type Change struct {
 	Seq     uint64
 	Remove  []FlowKey
 	Add     []Flow
+}
+
+// Level returns the lowest level that supports the changes.
+func (cs Changes) Level() uint64 {
+	for i := range cs {
+		if slices.ContainsFunc(cs[i].Add, func(f Flow) bool { return f.Kind == Digest }) {
+			return level.Seventh
+		}
+	}
+	return level.Fourth
 }
 
 // Status is the outcome of a Change.

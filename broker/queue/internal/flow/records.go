@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/internal/ordered"
 )
 
-// MaxFlows limits the number of flows per session. It is high enough for every combination of packet ID and Kind.
+// MaxFlows limits the number of flows per session. It is high enough for two flows per packet ID in each direction.
 const MaxFlows = 4 << 16
 
 // Records holds one record of flows per MQTT session, ordered by producer ID. Records are not tied to queues, because a publish-only
@@ -104,6 +104,9 @@ func (r *record) update(c *Change) Status {
 	r.updates = c.Number
 	for _, key := range c.Remove {
 		delete(r.flows, key)
+		if key.Kind == Inbound {
+			delete(r.flows, FlowKey{Kind: Digest, ID: key.ID})
+		}
 		r.dataBytes -= len(r.data[key])
 		delete(r.data, key)
 	}

@@ -1,4 +1,5 @@
-package mqtt
+// Package seqset is a bounded set of the sequence numbers that an MQTT connection remembers.
+package seqset
 
 import (
 	"slices"
@@ -6,14 +7,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxSeqRanges limits the ranges in a seqSet. Few are needed, because messages mostly finish in order and adjacent numbers share a range.
-const maxSeqRanges = 128
+// MaxRanges limits the ranges in a Set. Few are needed, because messages mostly finish in order and adjacent numbers share a range.
+const MaxRanges = 128
 
-// seqSet is a set of sequence numbers, as ascending ranges. When it is full, it forgets the lowest range.
-type seqSet []queue.Range
+// Set is a set of sequence numbers, as ascending ranges. When it is full, it forgets the lowest range.
+type Set []queue.Range
 
 // search returns the index of the first range that ends at or after seq.
-func (s seqSet) search(seq uint64) int {
+func (s Set) search(seq uint64) int {
 	i := len(s)
 	for i > 0 && s[i-1].Last >= seq {
 		i--
@@ -21,13 +22,15 @@ func (s seqSet) search(seq uint64) int {
 	return i
 }
 
-func (s seqSet) has(seq uint64) bool {
+// Has reports whether seq is in the set.
+func (s Set) Has(seq uint64) bool {
 	i := s.search(seq)
 	return i < len(s) && s[i].First <= seq
 }
 
-func (s *seqSet) add(seq uint64) {
-	if s.has(seq) {
+// Add adds seq to the set.
+func (s *Set) Add(seq uint64) {
+	if s.Has(seq) {
 		return
 	}
 	r, i := *s, s.search(seq)
@@ -42,7 +45,7 @@ func (s *seqSet) add(seq uint64) {
 		r[i].First = seq
 	default:
 		r = slices.Insert(r, i, queue.Range{First: seq, Last: seq})
-		if len(r) > maxSeqRanges {
+		if len(r) > MaxRanges {
 			r = slices.Delete(r, 0, 1)
 		}
 	}
