@@ -12,7 +12,6 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
-	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/wait"
@@ -96,7 +95,6 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Log:        log,
 		Memory:     l.Memory,
 		Term:       term,
-		FirstTerm:  peer.FirstTerm(peer.RecoveryEpochOf(term)),
 		Reverts:    l.Reverts,
 		Frozen:     freezeStateOf(log).Frozen,
 		Standby:    l.Standby,

@@ -804,10 +804,11 @@ type Resume struct {
 	Held      []*Span                `protobuf:"bytes,5,rep,name=held,proto3" json:"held,omitempty"`
 	Get       bool                   `protobuf:"varint,6,opt,name=get,proto3" json:"get,omitempty"`       // the unacknowledged messages were delivered by basic.get
 	Active    bool                   `protobuf:"varint,7,opt,name=active,proto3" json:"active,omitempty"` // of a queue with a single active consumer, as far as the edge knows
-	// The latest position from a ConsumeEvent of the group, or zero. Releases up to 0.5.0 neither send nor check it.
+	// The position from the subscription's latest ConsumeEvent, or zero. Releases up to 0.5.0 neither send nor check it.
 	HistoryTerm   uint64 `protobuf:"varint,8,opt,name=history_term,json=historyTerm,proto3" json:"history_term,omitempty"`
 	HistoryBegan  int64  `protobuf:"varint,9,opt,name=history_began,json=historyBegan,proto3" json:"history_began,omitempty"`
 	HistoryIndex  uint64 `protobuf:"varint,10,opt,name=history_index,json=historyIndex,proto3" json:"history_index,omitempty"`
+	Foreign       bool   `protobuf:"varint,11,opt,name=foreign,proto3" json:"foreign,omitempty"` // the position is from another group
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -910,6 +911,13 @@ func (x *Resume) GetHistoryIndex() uint64 {
 		return x.HistoryIndex
 	}
 	return 0
+}
+
+func (x *Resume) GetForeign() bool {
+	if x != nil {
+		return x.Foreign
+	}
+	return false
 }
 
 type Resumed struct {
@@ -1810,7 +1818,7 @@ type ConsumeEvent_Active struct {
 }
 
 type ConsumeEvent_Position struct {
-	Position uint64 `protobuf:"varint,10,opt,name=position,proto3,oneof"` // broker/leader's Position; only for a subscription that filters or browses
+	Position uint64 `protobuf:"varint,10,opt,name=position,proto3,oneof"` // broker/leader's Position; only for a subscription that filters or browses, or that has resumed with a position
 }
 
 type ConsumeEvent_Drained struct {
@@ -3534,7 +3542,7 @@ const file_edge_proto_rawDesc = "" +
 	"\tSubscribe\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12/\n" +
-	"\bconsumer\x18\x03 \x01(\v2\x13.warren.v1.ConsumerR\bconsumer\"\xbb\x02\n" +
+	"\bconsumer\x18\x03 \x01(\v2\x13.warren.v1.ConsumerR\bconsumer\"\xd5\x02\n" +
 	"\x06Resume\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12/\n" +
@@ -3546,7 +3554,8 @@ const file_edge_proto_rawDesc = "" +
 	"\fhistory_term\x18\b \x01(\x04R\vhistoryTerm\x12#\n" +
 	"\rhistory_began\x18\t \x01(\x03R\fhistoryBegan\x12#\n" +
 	"\rhistory_index\x18\n" +
-	" \x01(\x04R\fhistoryIndex\"\t\n" +
+	" \x01(\x04R\fhistoryIndex\x12\x18\n" +
+	"\aforeign\x18\v \x01(\bR\aforeign\"\t\n" +
 	"\aResumed\"a\n" +
 	"\x03Get\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +

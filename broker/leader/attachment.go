@@ -11,13 +11,12 @@ import (
 // attachment is the engine's state for one edge, which is a node with client connections.
 type attachment struct {
 	edge     EdgeID
-	out      Outlet // receives the events for the edge
-	attached bool   // the edge's gRPC stream is connected
+	out      *historyOutlet // receives the events for the edge
+	attached bool           // the edge's gRPC stream is connected
 	subs     map[uint64]*sub
 	before   map[uint64]*sub // subscriptions from before the edge reconnected, kept until it sends Resumed
 	number   uint64          // the latest Settle.Number
 	resuming []Request       // the requests that are buffered between the first Resume and Resumed
-	verified bool            // the first Resumed has arrived, and the subscriptions of an abandoned history are canceled
 	watchdog watchdog
 	memory   linkMemory
 
@@ -42,10 +41,10 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 }
 
 // AttachWithHistory is like Attach, and send has the contract of an Outlet. Each event comes with a position in the group's history that
-// includes all messages sent or announced so far, or with zero. The edge must return the latest position in Resume.History.
+// includes all messages sent or announced so far. The edge must return it in Resume.History.
 func (e *Engine) AttachWithHistory(edge EdgeID, send func(Event, lineage.Point)) (*Attachment, error) {
 	at := &attachment{edge: edge, attached: true, subs: make(map[uint64]*sub)}
-	at.out = &historyOutlet{e, at, send}
+	at.out = &historyOutlet{e, send}
 	ok := e.loop.Post(func() {
 		old := e.edges[edge]
 		e.edges[edge] = at

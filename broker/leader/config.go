@@ -19,8 +19,6 @@ type Config struct {
 	Memory *budget.Budget
 	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
-	// FirstTerm is the first term of the group's recovery epoch.
-	FirstTerm uint64
 	// Reverts is for Warren's own use, and may be nil.
 	Reverts *revert.Record
 	// Frozen must be set if the group is frozen (see queue.Freeze). The caller replaces the engine when the group freezes or thaws.

@@ -3,6 +3,7 @@ package leader
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
@@ -10,45 +11,48 @@ import (
 
 // When a group's disks go back in time, its queues use their sequence numbers again. An edge that has outlived this would settle new
 // messages with old acknowledgements, and skip new messages of a stream. It therefore keeps the position in the group's history from which
-// it has its numbers. A position is always committed, so every later leader has it, unless the group has lost committed entries.
+// it has its numbers. A position is always committed, so every later leader has it, unless the group has lost committed entries. A queue that
+// moves takes a trail of its former groups' positions along.
 
 // historyOutlet adds the engine's position to each event.
 type historyOutlet struct {
 	e    *Engine
-	at   *attachment
 	send func(Event, lineage.Point)
 }
 
-func (o *historyOutlet) Send(ev Event) {
-	var position lineage.Point
-	if o.at.verified { // until then, the edge must keep its old position, because the link may break before it gets a cancellation
-		position = o.e.store.Seen
-	}
-	o.send(ev, position)
-}
+func (o *historyOutlet) Send(ev Event) { o.send(ev, o.e.store.Seen) }
 
-// cancelAbandoned cancels the buffered subscriptions that depend on the numbers of an abandoned history. Their settlements then find no
-// subscription, and are dropped.
-func (e *Engine) cancelAbandoned(at *attachment) {
-	at.resuming = slices.DeleteFunc(at.resuming, func(request Request) bool {
-		r, ok := request.(Resume)
-		reads := r.Consumer.Start.From != 0 && !r.Cancelled
-		if !ok || (len(r.Held) == 0 && !reads) || !e.abandoned(r.History) {
-			return false
-		}
+// verify reports whether a subscription may resume, and ends it otherwise. Its settlements then find no subscription, and are dropped.
+// unknown is set if this engine has not served the subscription.
+func (e *Engine) verify(at *attachment, q *queueRuntime, r Resume, unknown bool) bool {
+	reads := r.Consumer.Start.From != 0 && !r.Cancelled
+	honored, served := true, true
+	var now lineage.Point
+	if r.History.Index > 0 && (reads || len(r.Held) > 0) {
+		e.log.Locked(func(s *queue.State) {
+			record, _ := s.Relocation(q.id)
+			honored, served, now = record.Honors(s.Lineage(), r.History, r.Foreign), s.Queue(q.id) != nil, s.Lineage().Last()
+		})
+	}
+	keeps := q.dispatch.Traits().KeepsMessages
+	// A node of 0.5.0 sends no position, and a move below level 7 carries no trail.
+	undelivered := unknown && !keeps && slices.ContainsFunc(r.Held, func(s Span) bool { return q.msgs.NeverDelivered(tracker.Span(s)) })
+	switch {
+	case !honored && !served: // the queue has just been held or deleted
+		at.out.Send(Cancelled{Sub: r.Sub, Err: e.Explain(q.id, ErrNoQueue)})
+	case !honored && r.Foreign && !e.log.Leased(): // a deposed leader may not know that the queue has been in that group
+		at.out.Send(Cancelled{Sub: r.Sub, Err: ErrRelocated})
+	case honored && undelivered && !e.log.Leased(): // a deposed leader lacks the messages of its successor, which is no sign of a revert
+		at.out.Send(Cancelled{Sub: r.Sub, Err: ErrNoQueue})
+	case !honored || undelivered:
 		e.cancelReverted(at, r)
+	default:
+		if served && now.Index > 0 && !r.Consumer.Direct { // an idle subscription's position must not become too old for the queue's trail
+			at.out.send(Position{Sub: r.Sub}, now)
+		}
 		return true
-	})
-	at.verified = true
-}
-
-// abandoned reports whether the group has lost the entry at p, and may use its sequence numbers again.
-func (e *Engine) abandoned(p lineage.Point) (yes bool) {
-	if e.cfg.Term == 0 || p.Term < e.cfg.FirstTerm { // transient queues have no disk, and a forced recovery skips the lost numbers
-		return false
 	}
-	e.log.Locked(func(s *queue.State) { yes = !s.Lineage().Contains(p) })
-	return yes
+	return false
 }
 
 func (e *Engine) cancelReverted(at *attachment, r Resume) {

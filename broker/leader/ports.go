@@ -174,7 +174,7 @@ type Active struct {
 }
 
 // Position reports that a stream consumer or browser has advanced to Next. Every earlier message was either skipped or
-// delivered before this event.
+// delivered before this event. If Next is 0, the event only gives a resumed subscription a newer Resume.History.
 type Position struct{ Sub, Next uint64 }
 
 // Settled says that every settlement up to and including Number is committed.
@@ -216,8 +216,9 @@ type Resume struct {
 	Get       bool     // the messages in Held came from basic.get, not from a consumer
 	Active    bool     // the value from the latest Subscribed or Active event
 	Held      []Span
-	// History is the latest position that the edge has got from the group, or zero; see Engine.AttachWithHistory.
+	// History is the position that came with the subscription's latest event, or zero; see Engine.AttachWithHistory.
 	History lineage.Point
+	Foreign bool // History is from another group
 }
 
 // Resumed follows the last of an attachment's Resume requests and retransmitted Settle requests. The engine applies those requests together

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
@@ -25,6 +24,9 @@ func (at *attachment) buffers(r Request) bool {
 func (e *Engine) resume(at *attachment, r Resume) {
 	q := e.resumable(r.Queue)
 	old := at.before[r.Sub]
+	if q != nil && !e.verify(at, q, r, old == nil) {
+		return
+	}
 	delete(at.before, r.Sub)
 	if q == nil {
 		at.out.Send(Cancelled{Sub: r.Sub, Err: ErrNoQueue})
@@ -32,15 +34,6 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	}
 	if r.Consumer.Browse {
 		at.resumeBrowser(q, r, old)
-		return
-	}
-	// Resume.History proves nothing if the queue has moved since the deliveries, or if a node of 0.5.0 was involved.
-	if old == nil && !q.dispatch.Traits().KeepsMessages && slices.ContainsFunc(r.Held, func(s Span) bool { return q.msgs.NeverDelivered(tracker.Span(s)) }) {
-		if e.log.Leased() {
-			e.cancelReverted(at, r)
-		} else { // a deposed leader lacks the messages of its successor, which is no sign of a revert
-			at.out.Send(Cancelled{Sub: r.Sub, Err: ErrNoQueue})
-		}
 		return
 	}
 	var previous *dispatch.Consumer
@@ -94,7 +87,6 @@ func (e *Engine) resumed(at *attachment) {
 			q.msgs.IndexSettlement(&s)
 		}
 	}
-	e.cancelAbandoned(at)
 	for _, r := range at.resuming {
 		e.do(at, r)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -42,7 +43,11 @@ type Relocation struct {
 	// Partial is set while the copy lacks its last round. It is never set for a copy that was opened below level 7.
 	Partial bool
 
-	holds   holds  // from level 7
+	// From level 7.
+	holds lineage.Holds
+	trail lineage.Trail // where the queue has been before
+	since uint64        // the entry from which this group has had the queue or its copy, or 0 if a move without a trail may have brought it
+
 	writer  uint64 // only pieces with this number can change the copy
 	changed uint64 // the entry that last changed the phase; not replicated, see recording.go
 }
@@ -149,7 +154,10 @@ func (s *State) relocate(m moment, c Relocate) Result {
 		if later || c.Step == RestartCopy {
 			s.dropRelocated(c.Queue)
 			s.addCopy(c.Queue)
-			r.Partial, r.holds = proves, ""
+			r.Partial, r.holds, r.trail, r.since = proves, "", "", 0
+			if proves {
+				r.since = m.index
+			}
 		}
 		r.Phase, r.writer = Copying, r.writer+1
 	case c.Step == Hold && same && r.Phase == OnHold:
@@ -157,9 +165,12 @@ func (s *State) relocate(m moment, c Relocate) Result {
 		s.touch(q)
 		s.rename(q, true)
 		if r.Phase = OnHold; proves {
-			r.holds = r.holds.with(m.at)
+			r.holds = r.holds.With(m.at)
 		}
 	case c.Step == Arrive && (later || r.Phase != Gone):
+		if proves && (later || !r.Phase.Serves()) {
+			r.since = r.arrival(m.index, q != nil)
+		}
 		if !r.Phase.Serves() {
 			s.arrive(c.Queue)
 			r.Phase, r.Partial = Arriving, false
@@ -319,14 +330,15 @@ func (r *reader) relocate(id ID) Relocate {
 	return c
 }
 
-// appendRelocations appends: queues uv, and by queue ID: ID uv, number uv, phase uv, writer uv, and from level 7: partial u8, holds.
+// appendRelocations appends: queues uv, and by queue ID: ID uv, number uv, phase uv, writer uv, and from level 7: partial u8, holds,
+// trail, since uv.
 func (s *State) appendRelocations(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(s.relocations)))
 	for _, id := range s.Relocated() {
 		r := s.relocations[id]
 		dst = varint.AppendUvarints(dst, uint64(id), r.Number, uint64(r.Phase), r.writer)
 		if s.level >= level.Seventh {
-			dst = r.holds.append(varint.AppendBool(dst, r.Partial))
+			dst = binary.AppendUvarint(r.trail.Append(r.holds.Append(varint.AppendBool(dst, r.Partial))), r.since)
 		}
 	}
 	return dst
@@ -342,7 +354,8 @@ func (s *State) restoreRelocations(r *reader) {
 		}
 		record := Relocation{Number: number, Phase: Phase(phase), writer: r.Uvarint()}
 		if s.level >= level.Seventh {
-			record.Partial, record.holds = r.Bool(), r.holds()
+			record.Partial, record.holds = r.Bool(), lineage.ReadHolds(&r.Reader)
+			record.trail, record.since = lineage.ReadTrail(&r.Reader), r.Uvarint()
 		}
 		s.setRelocation(id, record)
 	}

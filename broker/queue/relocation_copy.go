@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/flow"
 	"github.com/warrenmq/warren/broker/queue/internal/jobids"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -56,9 +57,10 @@ func (s *State) CopyPosition(id ID) (Position, bool) {
 //	three last numbers uv, mark uv, held messages uv, held bytes uv, bytes of dead letters uv, first job uv, counts as in a snapshot,
 //	excess: three uv, promoted u8, [three uv], for each list: lost ranges as in a snapshot, claims as in a snapshot
 //
-// From level 7 its kind is stepProvenHandover, and the queue's holds come first.
+// From level 7 its kind is stepProvenHandover, and the queue's holds and trail come first.
 type handover struct {
-	holds                                    holds
+	holds                                    lineage.Holds
+	trail                                    lineage.Trail
 	last                                     lastNumbers
 	mark, heldMessages, heldBytes, deadBytes uint64
 	firstJob                                 uint64 // see Queue.firstJob
@@ -73,6 +75,9 @@ func (s *State) handoverOf(id ID, q *Queue) *handover {
 	h := &handover{
 		last: q.lastNumbers(), mark: q.mark, heldMessages: q.heldMessages, heldBytes: q.heldBytes, deadBytes: q.deadBytes,
 		excess: s.excess[id], promoted: q.promoted, lost: s.losses[id].ranges, firstJob: q.firstJob(), holds: s.relocations[id].holds,
+	}
+	if r := s.relocations[id]; r.holds != "" {
+		h.trail = r.trail.Extend(&s.lineage, r.since)
 	}
 	if q.counts != nil {
 		h.counts = new(*q.counts)
@@ -89,7 +94,7 @@ func (h *handover) append(dst []byte) []byte {
 	if h.holds == "" {
 		dst = append(dst, stepHandover)
 	} else {
-		dst = h.holds.append(append(dst, stepProvenHandover))
+		dst = h.trail.Append(h.holds.Append(append(dst, stepProvenHandover)))
 	}
 	dst = varint.AppendUvarints(dst, h.last[:]...)
 	dst = h.counts.append(varint.AppendUvarints(dst, h.mark, h.heldMessages, h.heldBytes, h.deadBytes, h.firstJob), 0)
@@ -106,7 +111,7 @@ func (h *handover) append(dst []byte) []byte {
 func (r *reader) handover(proven bool) *handover {
 	h := new(handover)
 	if proven {
-		if h.holds = r.holds(); h.holds == "" {
+		if h.holds, h.trail = lineage.ReadHolds(&r.Reader), lineage.ReadTrail(&r.Reader); h.holds == "" {
 			r.Fail()
 		}
 	}
@@ -151,7 +156,7 @@ func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	s.promoted = s.promoted || h.promoted != nil
 	id := q.id &^ copyBit
 	record := s.relocations[id]
-	record.Partial, record.holds = false, h.holds
+	record.Partial, record.holds, record.trail = false, h.holds, h.trail
 	s.setRelocation(id, record)
 	s.forgetAttributes(id)
 	if h.excess.next > 0 {

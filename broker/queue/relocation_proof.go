@@ -1,10 +1,6 @@
 package queue
 
-import (
-	"encoding/binary"
-
-	"github.com/warrenmq/warren/internal/lineage"
-)
+import "github.com/warrenmq/warren/internal/lineage"
 
 // After a restore, each group can continue from a different moment, so a move's number does not show who has the messages. From level 7,
 // each hold therefore gets a name that never repeats. The names travel with the last round of a copy. A group that knows a name has received
@@ -21,7 +17,7 @@ type Proof struct {
 // Proof returns what the group has of a queue.
 func (s *State) Proof(id ID) (p Proof) {
 	if r := s.relocations[id]; r.Phase.inTransit() {
-		p.Hold = r.holds.last()
+		p.Hold = r.holds.Last()
 	}
 	stored, _ := s.stored(id)
 	if q := s.queues[stored]; q != nil {
@@ -31,14 +27,7 @@ func (s *State) Proof(id ID) (p Proof) {
 }
 
 // Passed reports whether the group has received everything that the queue had in the given hold.
-func (r Relocation) Passed(hold uint64) bool {
-	for h := r.holds; h != ""; h = h[:len(h)-holdBytes] {
-		if h.last() == hold {
-			return true
-		}
-	}
-	return false
-}
+func (r Relocation) Passed(hold uint64) bool { return r.holds.Contains(hold) }
 
 func (s *State) vouch(c Relocate) Result {
 	r, own := s.relocations[c.Queue], s.Proof(c.Queue)
@@ -63,38 +52,20 @@ func (s *State) coveredBy(id ID, p Proof) bool {
 // drained reports whether the queue has no message of any kind, and expects none from a transaction.
 func (q *Queue) drained() bool { return q.Messages()+q.Scheduled()+q.dead.messages == 0 && q.tx == nil }
 
-// holds lists the names of a queue's latest holds, oldest first. It is a string, so that a Relocation stays comparable.
-type holds string
-
-const (
-	holdBytes = 8
-	// maxHolds limits the list. A group that is unavailable for more moves of the queue gets no proof, and its messages arrive twice.
-	maxHolds = 16
-)
-
-// last returns the name of the latest hold, or 0.
-func (h holds) last() uint64 {
-	if h == "" {
+// arrival returns since for a queue that takes the step Arrive in the given entry. served is set if the group already serves the queue.
+func (r Relocation) arrival(index uint64, served bool) uint64 {
+	switch {
+	case r.Phase == Copying && !r.Partial && r.holds == "": // the source was below level 7
 		return 0
+	case served || r.Phase.inTransit():
+		return max(r.since, 1)
 	}
-	return binary.LittleEndian.Uint64([]byte(h[len(h)-holdBytes:]))
+	return index
 }
 
-// with adds a hold that begins at a time in Unix nanoseconds.
-func (h holds) with(at int64) holds {
-	kept := h[max(len(h)-(maxHolds-1)*holdBytes, 0):]
-	return holds(binary.LittleEndian.AppendUint64([]byte(kept), max(lineage.Floor(at), h.last()+1)))
-}
-
-// append appends: count u8, and each name u64.
-func (h holds) append(dst []byte) []byte { return append(append(dst, byte(len(h)/holdBytes)), h...) }
-
-func (r *reader) holds() holds {
-	count := int(r.Byte())
-	h := holds(r.Take(uint64(count * holdBytes)))
-	if count > maxHolds || len(h) != count*holdBytes {
-		r.Fail()
-		return ""
-	}
-	return h
+// Honors reports whether the sequence numbers that the queue had issued at p mean no other messages now. It takes the group's history, and
+// whether p is a position in another group's. It is for Warren's own use.
+func (r Relocation) Honors(own *lineage.History, p lineage.Point, foreign bool) bool {
+	unproven := r.Number > 0 && r.holds == "" && r.since == 0 // a move below level 7 carries no trail
+	return r.trail.Honors(p) || (foreign && unproven) || (!foreign && own.Honors(p, r.since))
 }

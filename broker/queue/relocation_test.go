@@ -99,7 +99,7 @@ func (m *testMove) finish() {
 
 // expect returns a function that fails the test unless a group has everything that the source has of the queue now.
 func (m *testMove) expect(w *statefields.Walker) (check func(*siteGroup)) {
-	id, earlierHold := m.id, m.from.state.relocations[m.id].holds.last()
+	id, earlierHold := m.id, m.from.state.relocations[m.id].holds.Last()
 	describe := func(g *siteGroup) statefields.Description {
 		s, views := g.state, g.views(id, 0)
 		// A field of the group that has no view here is compared as a whole, so a new one cannot be overlooked.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/cluster/internal/settlepacer"
 	"github.com/warrenmq/warren/internal/broker/consume"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/wait"
@@ -40,15 +41,21 @@ type attachment struct {
 	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order
 	awaited        uint64          // sequence number of the last settlement that the leader was told to commit at once
 	hurry          bool            // whether the next flush tells the leader to commit at once
-	pacer          settlePacer
+	pacer          settlepacer.Pacer
 	returns        bool // whether a requeue or rejection is unsent; it skips the batching delay, as another consumer may be waiting
 	link           *consumeLink
 	renewed        time.Time           // when a delivery lease was last renewed, on any link
 	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
-	history        lineage.Point       // the group's history that the subscriptions' sequence numbers belong to; see leader.Resume
+	announcedAt    lineage.Point       // the position of the latest StreamStatus, beyond which no direct consumer reads
 	releasing      int                 // number of subscriptions that wait only for their last settlements to commit
 	progress       chan struct{}       // closed when a settlement commits or a subscription ends
+}
+
+// history is a position in a group's history; see leader.Resume.
+type history struct {
+	group uint64
+	point lineage.Point
 }
 
 // consumeLink is one connection to an engine, local or remote.
@@ -76,7 +83,7 @@ func newAttachment(e *Edge, t Target) *attachment {
 		e: e, target: t, wake: make(chan struct{}, 1),
 		subs: make(map[uint64]*subscription), pendingCancels: make(map[uint64]struct{}),
 	}
-	a.pacer = newSettlePacer(t, a.signal)
+	a.pacer = settlepacer.New(t.Group != 0, a.signal)
 	return a
 }
 
@@ -103,9 +110,6 @@ func (a *attachment) run(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; {
 		a.mu.Lock()
 		busy := a.busy()
-		if !busy { // a subscription that arrives from another group does not depend on it
-			a.history = lineage.Point{}
-		}
 		a.mu.Unlock()
 		if !busy {
 			select {
@@ -226,7 +230,7 @@ func (a *attachment) resumption() []leader.Request {
 		requests = append(requests, resume)
 		a.queue(s, true) // schedule a flush, in case s has a Release request to send
 	}
-	a.pacer.sending()
+	a.pacer.Sending()
 	a.awaited = a.number
 	for _, settle := range a.unsettled {
 		requests = append(requests, settle)
@@ -262,13 +266,16 @@ func (s *subscription) resume(sent []leader.Settle) (resume leader.Request, afte
 	case cancelling:
 		after = append(after, leader.Cancel{Sub: s.id, Closing: s.closing})
 	}
-	var history lineage.Point
-	if link := s.a.link; link.term >= s.a.term { // a deposed leader may lack the position, although nothing is lost
-		history = s.a.history
+	from := s.history
+	switch {
+	case s.a.link.term < s.a.term: // a deposed leader may lack the position, although nothing is lost
+		from.point = lineage.Point{}
+	case s.direct != nil:
+		from = history{s.a.target.Group, s.a.announcedAt}
 	}
 	return leader.Resume{
 		Sub: s.id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: s.heldSpans(uncommitted),
-		Get: s.sink == nil, Active: s.active && s.state == consuming, History: history,
+		Get: s.sink == nil, Active: s.active && s.state == consuming, History: from.point, Foreign: from.group != s.a.target.Group,
 	}, after
 }
 
@@ -301,7 +308,7 @@ func (a *attachment) flush() []leader.Request {
 	if !a.due() {
 		return nil
 	}
-	maxDelay, before := a.pacer.sending(), a.number
+	maxDelay, before := a.pacer.Sending(), a.number
 	if a.hurry || a.returns {
 		maxDelay = 0
 	}
@@ -332,11 +339,11 @@ func (a *attachment) due() bool {
 	case len(a.unsettled) >= maxUnsettled, len(a.unsettled) > 0 && a.unsettled[0].Number <= a.awaited:
 		return false
 	}
-	return a.returns || a.pacer.due()
+	return a.returns || a.pacer.Due()
 }
 
 // event handles an event from the engine behind link.
-func (a *attachment) event(link *consumeLink, event leader.Event, history lineage.Point) {
+func (a *attachment) event(link *consumeLink, event leader.Event, at lineage.Point) {
 	a.events.Lock()
 	defer a.events.Unlock()
 	a.mu.Lock()
@@ -344,9 +351,7 @@ func (a *attachment) event(link *consumeLink, event leader.Event, history lineag
 		a.mu.Unlock()
 		return
 	}
-	if history.Index > 0 {
-		a.history = history
-	}
+	from := history{a.target.Group, at}
 	var sink consume.Sink
 	var list []leader.Delivery
 	var gone error
@@ -355,15 +360,18 @@ func (a *attachment) event(link *consumeLink, event leader.Event, history lineag
 	case leader.Deliveries:
 		a.arrived(ev.Sub, event)
 		if s := a.subs[ev.Sub]; s != nil {
+			s.history = from
 			sink, list = s.delivered(ev.List, link.lease.Load())
 		}
 	case leader.Subscribed:
 		if s := a.subs[ev.Sub]; s != nil && s.state == subscribing {
+			s.history = from
 			s.subscribed(ev)
 		}
 	case leader.Got:
 		a.arrived(ev.Sub, event)
 		if s := a.subs[ev.Sub]; s != nil && s.state == getting {
+			s.history = from
 			s.gotten(ev, link.lease.Load())
 		}
 	case leader.Cancelled:
@@ -383,9 +391,10 @@ func (a *attachment) event(link *consumeLink, event leader.Event, history lineag
 		}
 	case leader.Position:
 		if s := a.subs[ev.Sub]; s != nil {
-			s.next = ev.Next
+			s.history, s.next = from, cmp.Or(ev.Next, s.next)
 		}
 	case leader.StreamStatus:
+		a.announcedAt = at
 		a.e.streams.Announce(link.node, link.term, ev)
 	case leader.Settled:
 		a.settled(ev.Number)

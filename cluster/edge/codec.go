@@ -277,7 +277,7 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 	case leader.Resume:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resume{Resume: &pb.Resume{
 			Sub: r.Sub, Queue: uint64(r.Queue), Consumer: toConsumer(r.Consumer), Cancelled: r.Cancelled, Held: toSpans(r.Held), Get: r.Get, Active: r.Active,
-			HistoryTerm: r.History.Term, HistoryBegan: r.History.Began, HistoryIndex: r.History.Index}}}
+			HistoryTerm: r.History.Term, HistoryBegan: r.History.Began, HistoryIndex: r.History.Index, Foreign: r.Foreign}}}
 	case leader.Resumed:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resumed{Resumed: &pb.Resumed{}}}
 	case leader.Get:
@@ -312,7 +312,7 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		return leader.Subscribe{Sub: r.Subscribe.Sub, Queue: queue.ID(r.Subscribe.Queue), Consumer: fromConsumer(r.Subscribe.Consumer)}, true
 	case *pb.ConsumeRequest_Resume:
 		return leader.Resume{Sub: r.Resume.Sub, Queue: queue.ID(r.Resume.Queue), Consumer: fromConsumer(r.Resume.Consumer),
-			Cancelled: r.Resume.Cancelled, Held: fromSpans(r.Resume.Held), Get: r.Resume.Get, Active: r.Resume.Active,
+			Cancelled: r.Resume.Cancelled, Held: fromSpans(r.Resume.Held), Get: r.Resume.Get, Active: r.Resume.Active, Foreign: r.Resume.Foreign,
 			History: lineage.Point{Term: r.Resume.HistoryTerm, Began: r.Resume.HistoryBegan, Index: r.Resume.HistoryIndex}}, true
 	case *pb.ConsumeRequest_Resumed:
 		return leader.Resumed{}, true

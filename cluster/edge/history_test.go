@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
 )
 
@@ -26,7 +27,7 @@ type historyRig struct {
 func newHistoryRig(t *testing.T, stream bool) *historyRig {
 	r := &historyRig{newStreamRig(t), queue.Settings{Name: "s", Stream: stream}, revert.NewRecord(slog.New(slog.DiscardHandler))}
 	r.replaceHistory("old 1", "old 2")
-	r.changeLeader(0)
+	r.changeLeader()
 	return r
 }
 
@@ -50,9 +51,9 @@ func (r *historyRig) replaceHistory(bodies ...string) {
 	commit(queue.EncodeCommands(queue.Mark{Queue: rigQueue, Seq: 100}))
 }
 
-func (r *historyRig) changeLeader(firstTerm uint64) {
+func (r *historyRig) changeLeader() {
 	r.stop()
-	r.stop = r.l.lead(r.log, leader.Config{Term: firstTerm + 1, FirstTerm: firstTerm, Reverts: r.reverts})
+	r.stop = r.l.lead(r.log, leader.Config{Term: 1, Reverts: r.reverts})
 	time.Sleep(5 * time.Second)
 }
 
@@ -106,12 +107,12 @@ func TestAnAckFromAnAbandonedHistorySettlesNoNewMessage(t *testing.T) {
 					}
 					r.replaceHistory("new 1", "new 2", "new 3")
 					held.Settle(leader.Ack, one(1))
-					r.changeLeader(0)
+					r.changeLeader()
 					held.Settle(leader.Ack, one(2))
 					r.wantMessages(3)
 
 					k := r.consumeAt(e, leader.Consumer{Messages: 3})
-					r.changeLeader(0)
+					r.changeLeader()
 					wantBodies(t, "a new consumer", k.read(), "new 1*", "new 2*", "new 3*")
 					r.wantMessages(0)
 				})
@@ -127,8 +128,8 @@ func TestAConsumerWithoutMessagesOutlivesARevert(t *testing.T) {
 		k.read()
 		r.wantMessages(0)
 		r.replaceHistory("new")
-		r.changeLeader(0)
-		r.changeLeader(0) // the consumer now holds a message of the new history
+		r.changeLeader()
+		r.changeLeader() // the consumer now holds a message of the new history
 		wantBodies(t, "after the revert", k.read(), "new*")
 		r.wantMessages(0)
 		r.wantCanceled(k, false)
@@ -147,11 +148,11 @@ func TestStreamConsumersEndWhenTheirStreamGoesBack(t *testing.T) {
 					}
 					k := r.consumeAt(r.far, leader.Consumer{Start: fromFirst, Messages: -1})
 					wantBodies(t, "before the revert", k.read(), "old 1", "old 2")
-					r.changeLeader(0)
+					r.changeLeader()
 					r.wantCanceled(k, false)
 
 					r.replaceHistory(bodies...)
-					r.changeLeader(0)
+					r.changeLeader()
 					r.wantCanceled(k, true)
 					wantBodies(t, "after the revert", k.read())
 					if err := reader.(*streamReader).Err(); !errors.Is(err, leader.ErrNoQueue) {
@@ -167,14 +168,137 @@ func TestStreamConsumersEndWhenTheirStreamGoesBack(t *testing.T) {
 	}
 }
 
+// position returns the group's last entry.
+func (r *historyRig) position() (p lineage.Point) {
+	r.log.Locked(func(s *queue.State) { p = s.Lineage().Last() })
+	return p
+}
+
+// continueFrom makes the group's history end at p, and adds an entry of the given term.
+func (r *historyRig) continueFrom(p lineage.Point, term uint64) {
+	r.log.Locked(func(s *queue.State) {
+		*s.Lineage() = lineage.History{}
+		s.Lineage().Note(p.Term, p.Index, p.Began)
+		s.Lineage().Note(term, p.Index+1, time.Now().UnixNano())
+	})
+}
+
+const recoveryTerm = 1 << lineage.RecoveryEpochShift
+
 // A forced recovery loses entries too, but it skips their sequence numbers.
 func TestAForcedRecoveryCancelsNoConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHistoryRig(t, false)
 		k := r.consumeAt(r.far, leader.Consumer{Messages: -1})
+		survived := r.position()
+		survived.Index = 1
 		r.replaceHistory("old 1", "old 2")
-		r.changeLeader(1 << 32)
+		r.continueFrom(survived, recoveryTerm)
+		r.changeLeader()
 		r.wantCanceled(k, false)
+	})
+}
+
+func TestAForcedRecoveryHidesNoRevert(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHistoryRig(t, false)
+		k := r.consumeAt(r.far, leader.Consumer{Messages: 2})
+		r.replaceHistory("new 1", "new 2", "new 3")
+		r.continueFrom(r.position(), recoveryTerm)
+		k.sub.Settle(leader.Ack, one(1))
+		r.changeLeader()
+		r.wantCanceled(k, true)
+		r.wantMessages(3)
+	})
+}
+
+func TestAStreamConsumerReadsNothingBeyondItsPoint(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		t.Run(fmt.Sprint("remote replica ", remote), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newHistoryRig(t, true)
+				r.own.absent.Store(remote)
+				k := r.consumeAt(r.far, leader.Consumer{Start: fromFirst})
+				r.stop()
+				snapshot := r.position()
+				var b queue.Builder
+				b.Add([]queue.ID{rigQueue}, &queue.Message{Body: []byte("old 3"), Properties: []byte{0, 0}, TTL: queue.NoTTL})
+				r.log.Propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, 2), func(_ []queue.Result, err error) { must(t, err) })
+				k.sub.Credit(10, 0)
+				time.Sleep(time.Second)
+				wantBodies(t, "without a leader", k.read(), "old 1", "old 2")
+
+				r.replaceHistory("old 1", "old 2", "new 3")
+				r.continueFrom(snapshot, 2)
+				r.changeLeader()
+				wantBodies(t, "after the revert", k.read(), "new 3")
+				r.wantCanceled(k, false)
+			})
+		})
+	}
+}
+
+// Node a is cut off while its queue moves. Its consumer holds two messages, and acknowledges one meanwhile.
+func TestAMoveCancelsACutOffConsumerOnlyAfterARevert(t *testing.T) {
+	for _, reverts := range []bool{false, true} {
+		for moves := 1; moves <= 4; moves++ {
+			t.Run(fmt.Sprintf("revert %v, %d moves", reverts, moves), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					r := newMoveRig(t, int64(moves), []queue.ID{rigQueue})
+					n, home := r.nodes[leader.EdgeID{Node: "a", Epoch: 1}], r.groups[1]
+					home.fill(rigQueue, "old 1", "old 2")
+					k := &stalledConsumer{memory: inflight.NewHolder(nil, "", 1)}
+					var err error
+					k.sub, err = n.edge.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 2, Bytes: 1 << 20}, k.memory, k)
+					must(t, err)
+					time.Sleep(5 * time.Second)
+
+					n.cutOff.Store(true)
+					home.restart(reverts)
+					if reverts {
+						home.fill(rigQueue, "new 1", "new 2")
+					}
+					k.sub.Settle(leader.Ack, one(1))
+					for number, left := uint64(1), moves; left > 0 && !t.Failed(); number++ {
+						if to := r.move(rigQueue, number, home); to != home {
+							home, left = to, left-1
+						}
+						time.Sleep(time.Minute)
+					}
+					home.apply(queue.EncodeCommands(queue.Mark{Queue: rigQueue, Seq: 100})) // as if another consumer had got the messages
+					home.restart(false)
+					n.cutOff.Store(false)
+					time.Sleep(time.Minute)
+					synctest.Wait()
+
+					home.log.Locked(func(s *queue.State) {
+						want := map[bool]uint64{false: 1, true: 2}[reverts]
+						if got := s.Queue(rigQueue).Messages(); got != want || (k.cancelled != nil) != reverts {
+							t.Errorf("the queue has %d messages, want %d; the consumer has the error %v", got, want, k.cancelled)
+						}
+					})
+				})
+			})
+		}
+	}
+}
+
+// The queue passes through more groups' terms than its trail has room for, while the consumer gets no delivery.
+func TestAnIdleConsumerOutlivesManyMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newMoveRig(t, 1, []queue.ID{rigQueue})
+		n, home := r.nodes[leader.EdgeID{Node: "a", Epoch: 1}], r.groups[1]
+		home.fill(rigQueue, "held")
+		k := &stalledConsumer{memory: inflight.NewHolder(nil, "", 1)}
+		_, err := n.edge.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, k.memory, k)
+		must(t, err)
+		for number := range uint64(4 * lineage.MaxTrail) {
+			time.Sleep(time.Second)
+			home.log.Locked(func(s *queue.State) { s.Lineage().Note(1, s.Lineage().Last().Index, time.Now().UnixNano()) }) // ends the term
+			home = r.move(rigQueue, number+1, home)
+		}
+		synctest.Wait()
+		must(t, k.cancelled)
 	})
 }
 
@@ -186,7 +310,7 @@ func TestADeposedLeaderReportsNoRevert(t *testing.T) {
 		r.l.mu.Lock()
 		r.l.term = 0
 		r.l.mu.Unlock()
-		r.changeLeader(0)
+		r.changeLeader()
 		r.wantCanceled(k, false)
 	})
 }

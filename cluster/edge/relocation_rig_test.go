@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -52,12 +53,8 @@ func newMoveRig(t *testing.T, seed int64, queues []queue.ID) *moveRig {
 	t.Cleanup(func() { stop(); r.running.Wait() })
 	for id := uint64(1); id <= moveGroups; id++ {
 		g := &moveGroup{rig: r, id: id}
-		g.log = transient.NewLog(1<<30, func(touched []queue.ID) {
-			if e, _, ok := g.Engine(id); ok {
-				e.Applied(touched)
-			}
-		})
-		g.apply(queue.EncodeCommands(queue.Level{Level: level.Seventh}))
+		g.emptyLog()
+		time.Sleep(time.Millisecond) // the time of its first entry tells one log from another
 		r.groups[id] = g
 	}
 	for _, id := range queues {
@@ -194,12 +191,16 @@ type moveNode struct {
 	name    string
 	edge    *Edge
 	changes chan func()
+	cutOff  atomic.Bool // the node can reach no leader, and no leader can reach it
 
 	mu         sync.Mutex
 	placements map[queue.ID]placement
 }
 
 func (n *moveNode) Engine(group uint64) (*leader.Engine, uint64, bool) {
+	if n.cutOff.Load() {
+		return nil, 0, false
+	}
 	return n.rig.groups[group].Engine(group)
 }
 
@@ -225,9 +226,42 @@ func (n *moveNode) followDefinitions() {
 // moveGroup is a queue group with a series of leaders.
 type moveGroup struct {
 	local
-	rig *moveRig
-	id  uint64
-	log *transient.Log
+	rig    *moveRig
+	id     uint64
+	log    *transient.Log
+	depose context.CancelFunc // ends the current term; guarded by mu
+}
+
+// emptyLog gives the group a new log.
+func (g *moveGroup) emptyLog() {
+	g.log = transient.NewLog(1<<30, func(touched []queue.ID) {
+		if e, _, ok := g.Engine(g.id); ok {
+			e.Applied(touched)
+		}
+	})
+	g.apply(queue.EncodeCommands(queue.Level{Level: level.Seventh}))
+}
+
+// restart changes the group's leader. With revert, the new one has an empty log.
+func (g *moveGroup) restart(revert bool) {
+	synctest.Wait()
+	if revert {
+		g.emptyLog()
+	}
+	g.mu.Lock()
+	g.depose()
+	g.mu.Unlock()
+	time.Sleep(time.Second)
+}
+
+// fill creates a queue with the given messages.
+func (g *moveGroup) fill(id queue.ID, bodies ...string) {
+	g.apply(queue.EncodeCommands(settingsOf(id).Command()))
+	var b queue.Builder
+	for _, body := range bodies {
+		b.Add([]queue.ID{id}, &queue.Message{Body: []byte(body), Properties: []byte{0, 0}, TTL: queue.NoTTL})
+	}
+	g.apply(b.Seal(queue.Session{Incarnation: 9, Epoch: 1}, 1))
 }
 
 // apply commits a batch without a leader, and returns its last result.
@@ -294,15 +328,24 @@ func (g *moveGroup) leadOneTerm() {
 	r := g.rig
 	ctx, depose := context.WithCancel(r.ctx)
 	defer depose()
+	g.mu.Lock()
+	g.depose = depose
+	g.mu.Unlock()
 	log := &termLog{Log: g.log, rig: r, depose: depose}
 	e := leader.New(leader.Config{
 		Log: log, Logger: slog.New(slog.DiscardHandler),
 		Edges: func() []leader.EdgeID { return slices.Collect(maps.Keys(r.nodes)) },
 		Announce: func(_ context.Context, edge leader.EdgeID) (bool, error) {
+			if r.nodes[edge].cutOff.Load() {
+				return false, leader.ErrUnavailable
+			}
 			_, term, _ := g.Engine(g.id)
 			return r.nodes[edge].edge.Announced(g.id, term, edge.Node), nil
 		},
 		Resuming: func(ctx context.Context, edge leader.EdgeID, id queue.ID, move uint64) (bool, error) {
+			if r.nodes[edge].cutOff.Load() {
+				return false, leader.ErrUnavailable
+			}
 			return r.nodes[edge].edge.Resuming(ctx, g.id, edge, id, move)
 		},
 	})

@@ -63,6 +63,7 @@ type subscription struct {
 	// heldUntilDeleted is set if s still held its unacknowledged messages when the queue was deleted, so no other consumer got them.
 	heldUntilDeleted bool
 
+	history   history // where the sequence numbers are from; see attachment.announcedAt for a direct consumer
 	departure departure
 	arrived   bool   // the subscription has come from another group, and is not resumed yet
 	checked   uint64 // the latest move for which relocations.resuming has sent an empty settlement
@@ -318,7 +319,7 @@ func (s *subscription) recordOutcomes(kind leader.Outcome, ranges []queue.Range)
 	}
 	s.a.returns = s.a.returns || (kind.Basic() != leader.Ack && kind != leader.Unseen)
 	last := s.unacked.Len() == 0
-	s.a.pacer.recorded(last)
+	s.a.pacer.Recorded(last)
 	if last && s.state == holding { // a canceled consumer's message groups cannot pass to another consumer until its last ack is committed
 		s.hurry()
 	}

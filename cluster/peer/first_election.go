@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/internal/lineage"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -36,7 +37,7 @@ var (
 // until 2057, and is faster than a group holds elections. After that, it still leaves room for ordinary terms.
 func TermFloor(at time.Time) uint64 {
 	ticks := at.Sub(time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)) / (time.Second / 2)
-	return uint64(min(max(ticks, 0), 1<<recoveryEpochShift-1<<26))
+	return uint64(min(max(ticks, 0), 1<<lineage.RecoveryEpochShift-1<<26))
 }
 
 // firstElection holds a replica's state for the rules above.

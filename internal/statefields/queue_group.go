@@ -22,7 +22,8 @@ var queueGroup = declarations{
 	},
 	"queue.Relocation": {
 		stored("holds"),
-		stored("Number Phase Partial writer").notIn(Move, "each group records its own part in a move"),
+		stored("trail").notIn(Move, "the source adds its own terms"),
+		stored("Number Phase Partial writer since").notIn(Move, "each group records its own part in a move"),
 		local("changed"),
 	},
 	"queue.progress":        {stored("epoch seq refused voided")},

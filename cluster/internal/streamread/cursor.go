@@ -3,6 +3,7 @@ package streamread
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +26,6 @@ const (
 type Cursor struct {
 	w        *watch
 	position atomic.Uint64
-	end      uint64 // the sequence number after the last read; it may be above the announced end
 	sizes    remoteSizes
 
 	closing sync.Once
@@ -49,7 +49,7 @@ func (c *Cursor) SetPosition(seq uint64) { c.position.Store(max(seq, 1)) }
 func (c *Cursor) Committed() uint64 { return c.w.committed.Load() }
 
 // End returns the sequence number after the last committed message that the cursor knows of.
-func (c *Cursor) End() uint64 { return max(c.end, c.Committed()) }
+func (c *Cursor) End() uint64 { return c.Committed() }
 
 // Close ends the cursor. Current and later calls fail with cause. Close does not block, and only the first call has an effect.
 func (c *Cursor) Close(cause error) {
@@ -101,6 +101,7 @@ func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes in
 	memory.begin(into)
 	defer memory.end(into)
 	var fetch fetchWait
+	before := len(into.Chunks)
 	for attempt := 0; c.Err() == nil; {
 		if from >= c.Committed() || w.tail.Load().paused {
 			return nil
@@ -122,9 +123,12 @@ func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes in
 				err = errors.Join(local, err)
 			}
 		}
+		if end := c.Committed(); err == nil && next > end {
+			next, err = cutAt(into, before, from, end)
+		}
 		switch {
 		case err == nil:
-			c.end, c.sizes.replaying = next, next < c.Committed()
+			c.sizes.replaying = next < c.Committed()
 			c.position.Store(next)
 			return nil
 		case memory.err != nil:
@@ -140,6 +144,25 @@ func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes in
 		attempt++
 	}
 	return c.cause
+}
+
+var errUnannounced = errors.New("the leader has not announced the end of the chunk yet")
+
+// cutAt drops the chunks from the given index on that are not below the announced end, and returns the position of the next read. A replica
+// can be ahead of the announcement, but only the announcement has a position in the group's history with which a consumer can resume.
+func cutAt(into *queue.StreamBuffer, index int, from, end uint64) (next uint64, err error) {
+	next = end
+	for i, c := range into.Chunks[index:] {
+		if c.Next() > end {
+			next, into.Chunks = min(c.First, end), slices.Delete(into.Chunks, index+i, len(into.Chunks))
+			break
+		}
+	}
+	if next <= from {
+		return 0, errUnannounced
+	}
+	into.Removed = min(into.Removed, next-from)
+	return next, nil
 }
 
 // stall frees the memory of the current read.

@@ -1,4 +1,5 @@
-package edge
+// Package settlepacer decides when an edge sends its acknowledgements to a queue group's leader.
+package settlepacer
 
 import (
 	"time"
@@ -6,12 +7,12 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// settlePacer divides leader.GatherInterval between an edge and the leader. The edge holds acknowledgements to save requests, and the
-// leader holds them for the rest of the interval to save commits. The attachment's mu guards the fields.
+// Pacer divides leader.GatherInterval between an edge and the leader. The edge holds acknowledgements to save requests, and the
+// leader holds them for the rest of the interval to save commits. It is not safe for concurrent use.
 //
 // With a prefetch count of 1, or after basic.get, the edge sends each acknowledgement at once. Settle.MaxDelay carries the rest of the
 // interval. Leaders before 0.3.0 ignore that field and commit at once.
-type settlePacer struct {
+type Pacer struct {
 	interval time.Duration // 0 for transient queues, whose commits need no sync
 	wake     func()        // called when held requests become due
 
@@ -25,16 +26,16 @@ type settlePacer struct {
 	wakeAt time.Time
 }
 
-// recorded notes an unsent outcome.
-func (p *settlePacer) recorded(caughtUp bool) {
+// Recorded notes an unsent outcome.
+func (p *Pacer) Recorded(caughtUp bool) {
 	if p.oldest.IsZero() {
 		p.oldest = time.Now()
 	}
 	p.caughtUp = p.caughtUp || caughtUp
 }
 
-// due reports whether requests that are not urgent may be sent. If not, wake is called when they may.
-func (p *settlePacer) due() bool {
+// Due reports whether requests that are not urgent may be sent. If not, wake is called when they may.
+func (p *Pacer) Due() bool {
 	at := p.sentAt.Add(p.interval)
 	if p.caughtUp {
 		at = p.sentAt.Add(p.interval / 2)
@@ -52,8 +53,8 @@ func (p *settlePacer) due() bool {
 	return false
 }
 
-// sending notes that all outcomes are being sent, and returns how long the leader may delay their commit.
-func (p *settlePacer) sending() (maxDelay time.Duration) {
+// Sending notes that all outcomes are being sent, and returns how long the leader may delay their commit.
+func (p *Pacer) Sending() (maxDelay time.Duration) {
 	if p.oldest.IsZero() {
 		return 0
 	}
@@ -63,9 +64,10 @@ func (p *settlePacer) sending() (maxDelay time.Duration) {
 	return maxDelay
 }
 
-func newSettlePacer(t Target, wake func()) settlePacer {
-	if t.Group == 0 {
-		return settlePacer{wake: wake}
+// New returns a Pacer that calls wake when held requests become due. replicated is false for transient queues.
+func New(replicated bool, wake func()) Pacer {
+	if !replicated {
+		return Pacer{wake: wake}
 	}
-	return settlePacer{interval: leader.GatherInterval, wake: wake}
+	return Pacer{interval: leader.GatherInterval, wake: wake}
 }
