@@ -3,11 +3,13 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
@@ -84,6 +86,29 @@ func TestAnOrphanIsKeptReportedAndRecovered(t *testing.T) {
 			})
 		})
 	}
+}
+
+// No queue group goes back, so the checker excuses no message.
+func TestTheAuditOfARevertRoundConsumesOrphans(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCluster(t, *seed, 3)
+		defer c.Close()
+		c.serveHTTP = true
+		summary := c.campaign(1, func(ctx context.Context, k *campaign) {
+			round := k.clients.StartRevertRound(ctx, 1, false)
+			defer round.Stop()
+			copies := c.copyAllDisks()
+			k.succeeded(round.AddQueue(ctx, 1))
+			k.succeeded(round.AwaitConfirms(ctx, 1, 2, 3))
+			c.revertMeta(t, copies)
+			k.succeeded(round.AwaitConfirms(ctx, 1, 2, 3))
+			k.succeeded(round.Audit(ctx))
+			if list := c.Machines[0].request(http.MethodGet, "/api/queues", "").Body.String(); !strings.Contains(list, "revert1-q1-recovered-") {
+				t.Errorf("the audit has recovered no orphan: %s", list)
+			}
+		})
+		c.report(1, summary, false)
+	})
 }
 
 // The meta group loses a queue's move, and the group that was created for it.

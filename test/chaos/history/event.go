@@ -152,7 +152,8 @@ type Event struct {
 	Operation *Operation `json:"operation,omitempty"`
 	Replicas  []Replica  `json:"replicas,omitempty"`
 
-	Placements map[string]Placement `json:"placements,omitempty"` // by queue
+	Placements map[string]Placement   `json:"placements,omitempty"` // by queue
+	Targets    map[string][]Placement `json:"targets,omitempty"`    // by queue
 }
 
 // Rules are the guarantees of one queue, or of one reader's view of a stream queue. With the zero value, every confirmed message must

@@ -2,6 +2,7 @@ package history
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -9,14 +10,15 @@ import (
 
 // Events of the faults that revert several disks. A revert without these events excuses nothing.
 const (
-	// Placed lists the Placements on which all nodes agree. It omits a queue that may be moving. It is recorded before each Replicated
-	// event, after each copy, and before each revert, but only if there are more nodes than replicas.
+	// Placed lists Placements whose replicas have all applied every entry that any of them had applied at Event.Since. It is recorded before
+	// each copy and each revert. It is recorded again after a copy, only to show which queues have not moved.
 	Placed Type = "placed"
 	// Replicated means that the replicas on all Nodes have applied every entry that any replica had applied at Event.Since.
 	Replicated Type = "replicated"
 	// DiskCopied is recorded before the disk of Node is copied.
 	DiskCopied Type = "disk-copied"
-	// DisksReverted is recorded when Nodes have stopped, and before they start from their latest copies.
+	// DisksReverted is recorded when Nodes have stopped, and before they start from their latest copies. They have not run after
+	// Event.Since. Event.Targets has the groups to which each queue may have moved after the latest Placed event.
 	DisksReverted Type = "disks-reverted"
 	// InTwoGroups means that a node has logged that two groups have Queue. It is recorded at the end of the round.
 	InTwoGroups Type = "in-two-groups"
@@ -25,17 +27,22 @@ const (
 // Replicas is the number of replicas of a queue group.
 const Replicas = 3
 
-// Placement is the location of a queue. If it is the same at two moments, the queue has not moved in between.
+// Placement is the location of a queue. If it is the same at two moments, the queue has not left its group in between.
 type Placement struct {
 	Group uint64        `json:"group"`
-	Move  uint64        `json:"move"`  // the number of the queue's latest move
+	Stay  int           `json:"stay"`  // increases whenever the queue may have left a group
 	Nodes [Replicas]int `json:"nodes"` // in ascending order
+}
+
+func (p Placement) sameGroup(other Placement) bool {
+	return p.Group == other.Group && p.Nodes == other.Nodes
 }
 
 // disk is what a node's disk or its copy is known to have.
 type disk struct {
-	complete time.Duration        // the disk has every change up to this time
-	placed   map[string]Placement // the queues that have not moved between that time and the disk's latest change
+	complete    time.Duration        // the disk has every change up to this time
+	placed      map[string]Placement // the queues that have not moved between placedUntil and the disk's latest change
+	placedUntil time.Duration        // the disk has every change to those queues up to this time, if it has a replica of their group
 }
 
 // observe returns d without the queues that may have moved before the given placements were seen.
@@ -50,85 +57,87 @@ type disks struct {
 	current, copied map[int]disk
 	copying         int                  // the node whose copy no Placed event has followed yet
 	placed          map[string]Placement // from the latest Placed event
-	declared        map[string]time.Duration
-	reverted        []int // the nodes of the latest revert
+	revert          Event                // the latest one
 }
 
 func newDisks() *disks {
-	return &disks{current: map[int]disk{}, copied: map[int]disk{}, declared: map[string]time.Duration{}}
+	return &disks{current: map[int]disk{}, copied: map[int]disk{}}
 }
 
 func (d *disks) apply(e Event) {
 	switch e.Type {
-	case Declare:
-		d.declared[e.Queue] = e.At
 	case Placed:
+		if d.copying != 0 {
+			d.copied[d.copying], d.copying = d.copied[d.copying].observe(e.Placements), 0
+			return
+		}
 		d.placed = e.Placements
 		for node, current := range d.current {
-			d.current[node] = current.observe(d.placed)
-		}
-		if d.copying != 0 {
-			d.copied[d.copying], d.copying = d.copied[d.copying].observe(d.placed), 0
+			d.current[node] = disk{current.complete, e.Placements, e.Since}
 		}
 	case Replicated:
 		for _, node := range e.Nodes {
-			d.current[node] = disk{e.Since, d.placed}
+			d.current[node] = disk{complete: e.Since}
 		}
 	case DiskCopied:
 		d.copied[e.Node], d.copying = d.current[e.Node], e.Node
 	case DisksReverted:
-		d.reverted = e.Nodes
+		d.revert, d.copying = e, 0
 		for _, node := range e.Nodes {
 			d.current[node] = d.copied[node]
 		}
 	}
 }
 
-// oldestFirst returns the disks of the nodes.
-func (d *disks) oldestFirst(nodes []int) (sorted []disk) {
-	for _, node := range nodes {
-		sorted = append(sorted, d.current[node])
-	}
-	slices.SortFunc(sorted, func(a, b disk) int { return cmp.Compare(a.complete, b.complete) })
-	return sorted
+// oldestFirst sorts nodes by the age of their disks.
+func (d *disks) oldestFirst(nodes iter.Seq[int]) []int {
+	return slices.SortedFunc(nodes, func(a, b int) int { return cmp.Compare(d.current[a].complete, d.current[b].complete) })
 }
+
+func (d *disks) wentBack(node int) bool { return slices.Contains(d.revert.Nodes, node) }
 
 // erasedAfter returns the times after which the latest revert may have erased a queue's deliveries and messages from a majority of its disks.
 //
-// Any three disks have a majority that is complete up to the second-oldest of all disks. With three nodes, that is the whole rule.
-// With more nodes, a group continues from one of its own two newest disks. If both have the queue, the older one sets the time.
-// If no group is certain to have the queue, it has moved: the source's newest disk has dropped it, and a majority of the target's disks are
-// from before its arrival. That can erase messages of any age, but it takes more than one reverted disk.
+// The messages must survive whichever group had the queue when the nodes stopped. Any three disks also have a majority that is complete up
+// to the second-oldest of all disks. That protects a queue in any group, unless its groups can continue from different moments.
 func (d *disks) erasedAfter(queue string) (deliveries, messages time.Duration) {
-	all := d.oldestFirst(slices.Collect(maps.Keys(d.current)))
+	all := d.oldestFirst(maps.Keys(d.current))
 	if len(all) < Replicas {
 		return never, never
 	}
-	anywhere := all[1].complete
-	if len(all) == Replicas || d.declared[queue] >= all[len(all)/2].complete { // a majority may lack the queue's definition
-		return anywhere, anywhere
+	anywhere := d.current[all[1]].complete
+	kept := d.keptUntil(queue, d.placed[queue])
+	for _, target := range d.revert.Targets[queue] {
+		kept = min(kept, d.keptUntil(queue, target))
 	}
-	var kept time.Duration
-	for _, candidate := range all {
-		if p, ok := candidate.placed[queue]; ok {
-			kept = max(kept, d.keptUntil(queue, p))
-		}
-	}
-	if len(d.reverted) == 1 {
+	if len(all) == Replicas || len(d.revert.Nodes) == 1 {
 		kept = max(kept, anywhere)
 	}
 	return max(kept, anywhere), kept
 }
 
-// keptUntil returns the time up to which a group is certain to have a queue, or 0.
-func (d *disks) keptUntil(queue string, p Placement) time.Duration {
-	switch own := d.oldestFirst(p.Nodes[:]); {
-	case own[1].placed[queue] != p || own[2].placed[queue] != p:
-		return 0
-	case slices.ContainsFunc(p.Nodes[:], func(node int) bool { return slices.Contains(d.reverted, node) }):
-		return own[1].complete
+// keptUntil returns the time up to which some group is certain to have the messages of a queue that was last in the given place, or 0.
+//
+// A group continues from one of its two newest disks. If both have the queue, even from different stays, the older one sets the time.
+// If that is true of no group, a source may have dropped the queue while a majority of its target's disks are from before the arrival.
+func (d *disks) keptUntil(queue string, last Placement) (kept time.Duration) {
+	on := func(node int) Placement {
+		if d.wentBack(node) {
+			return d.current[node].placed[queue]
+		}
+		return last
 	}
-	return never
+	for node := range d.current {
+		p := on(node)
+		switch own := d.oldestFirst(slices.Values(p.Nodes[:])); {
+		case p.Nodes[0] == 0 || !on(own[1]).sameGroup(p) || !on(own[2]).sameGroup(p):
+		case slices.ContainsFunc(own, d.wentBack):
+			kept = max(kept, d.current[own[1]].placedUntil)
+		default:
+			return never
+		}
+	}
+	return kept
 }
 
 // excuseReverted stops expecting the messages that a revert may have erased from a majority of disks. They may still arrive.
@@ -138,7 +147,8 @@ func (l *Ledger) excuseReverted(e Event) {
 	}
 	maps.DeleteFunc(l.owed, func(c copyID, _ bool) bool {
 		_, erasedAfter := l.disks.erasedAfter(c.queue)
-		return l.messages[c.messageID].confirmedAt >= erasedAfter
+		m := l.messages[c.messageID]
+		return m.confirmedAt >= erasedAfter && m.sent <= e.Since // only disks that stay have confirmed a later message
 	})
 }
 

@@ -8,7 +8,9 @@ import (
 func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 	type events = []Event
 	replicated := func(t float64) Event { return Event{At: at(t), Since: at(t), Type: Replicated, Nodes: []int{1, 2, 3}} }
-	revert := func(t float64, nodes ...int) Event { return Event{At: at(t), Type: DisksReverted, Nodes: nodes} }
+	revert := func(t float64, nodes ...int) Event {
+		return Event{At: at(t), Since: at(t - 1), Type: DisksReverted, Nodes: nodes}
+	}
 	confirmed := func(t float64) events { return events{publish(t, 1, "q"), confirm(t, 1)} }
 	twice := func(first, second float64) events {
 		return append(confirmed(1), deliver(first, 1, 1), deliver(second, 1, 2))
@@ -38,6 +40,7 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 		{"only the untouched disk has the message", two, confirmed(25), ""},
 		{"two untouched disks have the message", one, confirmed(35), Lost},
 		{"one untouched disk may lag behind the reverted one", one, confirmed(45), ""},
+		{"the untouched disks confirm the message alone", one, confirmed(49.5), Lost},
 		{"the confirm follows the revert", all, confirmed(51), Lost},
 		{"only the publish precedes the revert", all, events{publish(45, 1, "q"), confirm(51, 1)}, Lost},
 		{"a second revert erases the message", append(events{replicated(55), revert(60, 1, 2, 3)}, all...), confirmed(51), ""},
@@ -65,17 +68,18 @@ func TestRevertExcusesOnlyWhatAMajorityOfDisksLost(t *testing.T) {
 
 func TestRevertOfFiveNodesFollowsTheReplicasOfAQueue(t *testing.T) {
 	type events = []Event
-	// A stay begins at a time. A stay without nodes is a move in progress.
+	// A stay begins at a time. A stay without nodes is in an unknown group. From 69 seconds on, it is a move that may have ended.
 	type stay struct {
 		from  float64
 		nodes [Replicas]int
 	}
 	old, middle, young := [...]int{1, 2, 3}, [...]int{2, 3, 4}, [...]int{3, 4, 5}
+	groups := map[[Replicas]int]uint64{old: 1, middle: 2, young: 3}
 	all := []int{1, 2, 3, 4, 5}
 	confirmed := func(t float64) events { return events{publish(t, 1, "q"), confirm(t, 1)} }
 	twice := func(first float64) events { return append(confirmed(1), deliver(first, 1, 1), deliver(80, 1, 2)) }
 
-	// Node N is copied between 10*N and 10*N+2 seconds. All disks are complete again at 60 seconds, and the revert is at 70 seconds.
+	// Node N is copied between 10*N and 10*N+2 seconds. Idle groups lag by 3 seconds. The revert is at 70 seconds.
 	tests := []struct {
 		name     string
 		stays    []stay
@@ -84,11 +88,12 @@ func TestRevertOfFiveNodesFollowsTheReplicasOfAQueue(t *testing.T) {
 		want     Kind
 	}{
 		{"two of the queue's copies have the message", []stay{{0, young}}, all, confirmed(35), Lost},
+		{"only other groups lag behind the message", []stay{{0, young}}, all, confirmed(39), Lost},
 		{"one of the queue's copies has the message", []stay{{0, young}}, all, confirmed(45), ""},
 		{"only the copies of other nodes have the message", []stay{{0, old}}, all, confirmed(25), ""},
 		{"one of the queue's disks goes back", []stay{{0, young}}, []int{1, 2, 3}, confirmed(55), Lost},
 		{"none of the queue's disks goes back", []stay{{0, young}}, []int{1, 2}, confirmed(65), Lost},
-		{"a majority lacks the queue's definition", []stay{{33, young}}, all, append(confirmed(35), Event{At: at(33), Type: Declare, Queue: "q"}), ""},
+		{"a majority lacks the queue's definition", []stay{{33, young}}, all, append(confirmed(35), Event{At: at(33), Type: Declare, Queue: "q"}), Lost},
 		{"the queue moves before all copies", []stay{{0, young}, {8, old}}, all, confirmed(5), Lost},
 		{"the queue moves after all copies", []stay{{0, young}, {55, old}}, all, confirmed(5), Lost},
 		{"the source's copies are from before the move", []stay{{0, old}, {45, young}}, all, confirmed(5), Lost},
@@ -98,8 +103,16 @@ func TestRevertOfFiveNodesFollowsTheReplicasOfAQueue(t *testing.T) {
 		{"the source goes back, and the target keeps its disks", []stay{{0, old}, {55, young}}, []int{1, 2}, confirmed(5), Lost},
 		{"a group between two moves has the queue", []stay{{0, young}, {25, middle}, {45, old}}, all, confirmed(5), Lost},
 		{"the queue moves during the source's last copy", []stay{{0, young}, {51, old}}, all, confirmed(5), ""},
-		{"the queue may move just before the revert", []stay{{0, young}, {from: 65}}, []int{1, 2}, confirmed(5), ""},
+		{"the queue is in an unknown group at the revert", []stay{{0, young}, {from: 65}}, []int{1, 2}, confirmed(5), ""},
 		{"one disk goes back during a move", []stay{{0, young}, {from: 65}}, []int{1}, confirmed(5), Lost},
+		{"the queue leaves and returns between two copies", []stay{{0, young}, {43, old}, {45, young}}, all, confirmed(35), Lost},
+		{"the queue leaves and returns during a copy", []stay{{0, young}, {50.5, old}, {51, young}}, all, confirmed(35), ""},
+		{"the queue returns to a group whose copies have it", []stay{{0, old}, {43, young}, {55, old}}, []int{1, 2}, confirmed(15), Lost},
+		{"the queue moves between two groups that keep a majority", []stay{{0, young}, {69, middle}}, []int{1, 2}, confirmed(55), Lost},
+		{"the queue arrives just before the revert", []stay{{0, old}, {65, young}}, []int{1, 2}, confirmed(55), Lost},
+		{"the queue may have arrived in a group that goes back", []stay{{0, young}, {69, old}}, []int{1, 2}, confirmed(5), ""},
+		{"the queue may not have left a group that goes back", []stay{{0, old}, {69, young}}, []int{1, 2}, confirmed(25), ""},
+		{"the source's copies and the target both have the message", []stay{{0, old}, {69, young}}, []int{1, 2}, confirmed(15), Lost},
 		{"a moved queue loses a new message", []stay{{0, young}, {25, old}}, all, confirmed(71), Lost},
 		{"a delivery on two of the queue's copies is repeated", []stay{{0, young}}, all, twice(35), Duplicate},
 		{"a delivery on one of the queue's copies is repeated", []stay{{0, young}}, all, twice(45), ""},
@@ -108,21 +121,25 @@ func TestRevertOfFiveNodesFollowsTheReplicasOfAQueue(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			placed := func(t float64) Event {
-				e := Event{At: at(t), Type: Placed}
+				e := Event{At: at(t), Since: at(t), Type: Placed}
 				for i, s := range test.stays {
 					if s.from <= t && s.nodes[0] == 0 {
 						e.Placements = nil
 					} else if s.from <= t {
-						e.Placements = map[string]Placement{"q": {Group: uint64(1 + i), Move: uint64(i), Nodes: s.nodes}}
+						e.Placements = map[string]Placement{"q": {Group: groups[s.nodes], Stay: i, Nodes: s.nodes}}
 					}
 				}
 				return e
 			}
-			replicated := func(t float64) Event { return Event{At: at(t), Since: at(t), Type: Replicated, Nodes: all} }
-			history := events{placed(60), replicated(60), placed(70), {At: at(70), Type: DisksReverted, Nodes: test.reverted}}
+			replicated := func(t float64) Event { return Event{At: at(t), Since: at(t - 3), Type: Replicated, Nodes: all} }
+			revert := Event{At: at(70), Since: at(69), Type: DisksReverted, Nodes: test.reverted}
+			if last := test.stays[len(test.stays)-1]; last.from >= 69 {
+				revert.Targets = map[string][]Placement{"q": {{Group: groups[last.nodes], Nodes: last.nodes}}}
+			}
+			history := events{replicated(60), placed(68), revert}
 			for _, node := range all {
 				t := float64(10 * node)
-				history = append(history, placed(t), replicated(t), Event{At: at(t), Type: DiskCopied, Node: node}, placed(t+2))
+				history = append(history, replicated(t), placed(t), Event{At: at(t), Type: DiskCopied, Node: node}, placed(t+2))
 			}
 			requireOnly(t, test.want, append(history, test.clients...))
 		})

@@ -30,7 +30,7 @@ func (in *Injector) OnlyCopy(ctx context.Context, number int) error {
 func (r round) onlyReplica(ctx context.Context) (node int) {
 	r.step(func() error {
 		return r.poll(ctx, func(all []history.Replica) error {
-			placed, err := r.clients.Placements(ctx)
+			placed, err := r.clients.Placements(ctx, 0)
 			for _, p := range placed {
 				if nodes := nodesOf(all, p.Group); len(nodes) == 1 {
 					node = nodes[0]

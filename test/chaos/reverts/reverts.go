@@ -109,20 +109,25 @@ func (in *Injector) awaitHealthy(ctx context.Context) {
 func (in *Injector) restart(ctx context.Context, node int) {
 	in.halt(ctx, node, in.oneIn(2))
 	in.sleepUpTo(ctx, 2*time.Second)
+	in.resume(ctx, node)
+}
+
+// resume starts a node unless it is running, and waits for the cluster.
+func (in *Injector) resume(ctx context.Context, node int) {
 	in.start(node)
 	in.awaitHealthy(ctx)
 }
 
-// copyDisk copies the disk of a running node, or stops the node for that.
-func (in *Injector) copyDisk(ctx context.Context, node int) {
+// copyDisk copies the disk of a running node, or stops the node for that. It returns the node if it is down, and otherwise 0.
+func (in *Injector) copyDisk(ctx context.Context, node int) (down int) {
 	stopped := in.oneIn(2)
 	in.note("copying the disk of n%d, stopped: %t", node, stopped)
 	if stopped {
+		down = node
 		in.halt(ctx, node, in.oneIn(2))
 	}
 	in.step(func() error { return in.Machines.CopyDisk(node) })
-	in.start(node)
-	in.awaitHealthy(ctx)
+	return down
 }
 
 // forceSnapshot sends enough data through one group for a Raft snapshot. It also declares and deletes a queue.
@@ -135,6 +140,7 @@ func (in *Injector) forceSnapshot(ctx context.Context) {
 // OneDisk reverts one node. The node stays down until the others serve without it, so a majority has every confirmed message.
 func (in *Injector) OneDisk(ctx context.Context, node int) error {
 	in.copyDisk(ctx, node)
+	in.resume(ctx, node)
 	for range in.Rand.IntN(3) {
 		in.restart(ctx, node)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -28,8 +27,9 @@ func Rounds() []string { return []string{RoundOfOne, RoundOfMost, RoundOfAll} }
 type round struct {
 	*Injector
 	clients  *workload.RevertRound
-	all      []int // all nodes, beginning with the reverted ones
-	reverted []int // in the order of their copies
+	all      []int                            // all nodes, beginning with the reverted ones
+	reverted []int                            // in the order of their copies
+	replicas map[uint64][history.Replicas]int // the nodes of each group
 }
 
 // Round copies disks at different moments, reverts them, and audits the queues. No other workload may be running. Each round of a campaign
@@ -39,7 +39,7 @@ func (in *Injector) Round(ctx context.Context, kind string, number int) error {
 	if !ok {
 		return fmt.Errorf("unknown kind of round %q; choose from %v", kind, Rounds())
 	}
-	r := round{Injector: in, all: in.Rand.Perm(in.Nodes)}
+	r := round{Injector: in, all: in.Rand.Perm(in.Nodes), replicas: map[uint64][history.Replicas]int{}}
 	for i := range r.all {
 		r.all[i]++
 	}
@@ -84,9 +84,11 @@ func (r round) work(ctx context.Context, nodes []int) {
 func (r round) copyDisks(ctx context.Context) {
 	for i, node := range r.reverted {
 		r.awaitReplication(ctx)
+		r.recordPlacements(ctx)
 		r.record(history.Event{Type: history.DiskCopied, Node: node})
-		r.copyDisk(ctx, node)
-		r.recordPlacements(r.placements(ctx))
+		down := r.copyDisk(ctx, node)
+		r.record(history.Event{Type: history.Placed, Placements: r.withNodes(r.placements(ctx, down))}) // before more queues move
+		r.resume(ctx, node)
 		if i < len(r.reverted)-1 && r.oneIn(3) {
 			continue
 		}
@@ -107,7 +109,9 @@ func (r round) revert(ctx context.Context) {
 	if r.oneIn(3) {
 		stopped = slices.Clone(r.all)
 	}
-	r.Rand.Shuffle(len(stopped), func(i, j int) { stopped[i], stopped[j] = stopped[j], stopped[i] })
+	slices.Reverse(stopped)
+	shuffled := stopped[r.Rand.IntN(2):] // the newest disk often stays in front, because it has the most to discard if it starts late
+	r.Rand.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
 	early, late := stopped, []int{}
 	if r.oneIn(2) {
 		early, late = stopped[1:], stopped[:1]
@@ -115,15 +119,13 @@ func (r round) revert(ctx context.Context) {
 	r.note("reverting %v; starting %v at once and %v late", r.reverted, early, late)
 
 	r.awaitReplication(ctx)
-	seen := r.Recorder.Now()
-	placed := r.placements(ctx)
+	placed := r.recordPlacements(ctx)
 	for _, node := range stopped {
 		r.halt(ctx, node, false)
 	}
+	halted := r.Recorder.Now()
 	r.sleep(ctx, downtime)
-	maps.DeleteFunc(placed, func(queue string, _ history.Placement) bool { return r.clients.MoveRequested(queue, seen) })
-	r.recordPlacements(placed)
-	r.record(history.Event{Type: history.DisksReverted, Nodes: r.reverted})
+	r.record(history.Event{Type: history.DisksReverted, Nodes: r.reverted, Since: halted, Targets: r.targets(placed)})
 	for _, node := range r.reverted {
 		r.step(func() error { return r.Machines.RevertDisk(node) })
 	}
@@ -154,7 +156,6 @@ func (r round) poll(ctx context.Context, try func([]history.Replica) error) erro
 
 // awaitReplication waits until every disk has all that the clients have seen so far, and records that.
 func (r round) awaitReplication(ctx context.Context) {
-	r.recordPlacements(r.placements(ctx))
 	since := r.Recorder.Now()
 	var wanted map[uint64]uint64
 	r.step(func() error {

@@ -1,11 +1,12 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,61 +15,121 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
-// Placements returns the group and the latest move of each queue of the round, without the nodes. It omits a queue that is moving, or about
-// which the nodes disagree. It asks all nodes, because any of them may lag behind a move.
-func (r *RevertRound) Placements(ctx context.Context) (agreed map[string]history.Placement, err error) {
+// listedQueue is a queue's location according to one node.
+type listedQueue struct {
+	Name  string
+	Group uint64
+	Move  moveplan.Status
+}
+
+// stay is the latest observation of a queue.
+type stay struct {
+	listedQueue
+	number int           // as in history.Placement
+	seen   time.Duration // when the observation began
+}
+
+// Placements returns the group of each queue of the round, without the nodes. It asks all nodes except the one that is down, if any, because
+// each of them may lag behind a move. It omits a queue about which they disagree, or whose move the missing node may have seen end.
+func (r *RevertRound) Placements(ctx context.Context, down int) (map[string]history.Placement, error) {
+	began, views := r.c.rec.Now(), map[string][]listedQueue{}
 	for node := 1; node <= len(r.c.hosts); node++ {
-		var queues []struct {
-			Name  string
-			Group uint64
-			Move  moveplan.Status
+		if node == down {
+			continue
 		}
+		var queues []listedQueue
 		if err := r.c.callJSON(ctx, node, http.MethodGet, "/api/queues?disable_stats=true&columns=name,group,move", nil, &queues); err != nil {
 			return nil, fmt.Errorf("list the queues through n%d: %w", node, err)
 		}
-		listed := map[string]history.Placement{}
 		for _, q := range queues {
-			if strings.HasPrefix(q.Name, r.prefix) && q.Move.State != moveplan.Active {
-				listed[q.Name] = history.Placement{Group: q.Group, Move: q.Move.Number}
+			if strings.HasPrefix(q.Name, r.prefix) {
+				views[q.Name] = append(views[q.Name], q)
 			}
 		}
-		if node == 1 {
-			agreed = listed
-		}
-		maps.DeleteFunc(agreed, func(queue string, p history.Placement) bool { return listed[queue] != p })
 	}
-	return agreed, nil
-}
-
-// MoveRequested reports whether a request to move a queue has been in progress at any time since the given one.
-func (r *RevertRound) MoveRequested(queue string, since time.Duration) bool {
-	r.requests.mu.Lock()
-	defer r.requests.mu.Unlock()
-	return r.requests.open[queue] > 0 || r.requests.ended[queue] >= since
-}
-
-// moveRequests tracks the requests to move each queue.
-type moveRequests struct {
-	mu    sync.Mutex
-	open  map[string]int
-	ended map[string]time.Duration
-}
-
-// trackMoves returns a moves.Operator's Call that also updates r.requests.
-func (r *RevertRound) trackMoves() func(ctx context.Context, node int, method, target string, body, result any) error {
-	return func(ctx context.Context, node int, method, target string, body, result any) error {
-		if method == http.MethodPut {
-			queue := path.Base(path.Dir(target))
-			r.requests.count(queue, 1, r.c.rec.Now())
-			defer func() { r.requests.count(queue, -1, r.c.rec.Now()) }()
+	placed := map[string]history.Placement{}
+	for queue, all := range views {
+		latest := slices.MaxFunc(all, func(a, b listedQueue) int { return cmp.Compare(a.Move.Number, b.Move.Number) })
+		uncertain := func(q listedQueue) bool {
+			return q.Group != latest.Group || (down != 0 && q.Move.State == moveplan.Active)
 		}
-		return r.c.callJSON(ctx, node+1, method, target, body, result)
+		if !slices.ContainsFunc(all, uncertain) {
+			placed[queue] = history.Placement{Group: latest.Group, Stay: r.moves.observe(latest, began)}
+		}
 	}
+	return placed, nil
 }
 
-func (m *moveRequests) count(queue string, change int, now time.Duration) {
+// Targets returns the groups to which a queue may have moved since Placements last listed it.
+func (r *RevertRound) Targets(queue string) []uint64 {
+	r.moves.mu.Lock()
+	defer r.moves.mu.Unlock()
+	last := r.moves.stays[queue]
+	groups := r.moves.requestedSince(queue, last.seen)
+	if last.Move.State == moveplan.Active {
+		groups = append(groups, last.Move.To)
+	}
+	return groups
+}
+
+// stays reports whether the operator must leave a queue in its group for now.
+func (r *RevertRound) stays(queue string) bool {
+	if !strings.HasSuffix(queue, seldomSuffix) {
+		return !strings.HasSuffix(queue, movingSuffix)
+	}
+	r.moves.mu.Lock()
+	defer r.moves.mu.Unlock()
+	return len(r.moves.requestedSince(queue, r.c.rec.Now()-seldomPause)) > 0
+}
+
+// moveTracker combines the requests to move each queue with the observations of its location.
+type moveTracker struct {
+	mu       sync.Mutex
+	requests map[string][]*moveRequest
+	stays    map[string]stay
+}
+
+type moveRequest struct {
+	group uint64
+	ended time.Duration // 0 while the request is in progress
+}
+
+// observe returns the number of a queue's stay. A queue that is in the same group again may have been away. Its latest move is then the
+// completed return, or it took at least two new moves.
+func (m *moveTracker) observe(q listedQueue, began time.Duration) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.open[queue] += change
-	m.ended[queue] = max(m.ended[queue], now)
+	last := m.stays[q.Name]
+	mayHaveReturned := q.Move.State == moveplan.Completed || len(m.requestedSince(q.Name, last.seen)) > 1
+	if q.Group != last.Group || (q.Move.Number != last.Move.Number && mayHaveReturned) {
+		last.number++
+	}
+	m.stays[q.Name] = stay{q, last.number, began}
+	return last.number
+}
+
+// requestedSince returns the target of each request that has been in progress at any time since the given one. The caller holds m.mu.
+func (m *moveTracker) requestedSince(queue string, since time.Duration) (groups []uint64) {
+	for _, request := range m.requests[queue] {
+		if request.ended == 0 || request.ended >= since {
+			groups = append(groups, request.group)
+		}
+	}
+	return groups
+}
+
+// trackMoves is a moves.Operator's Call that also updates r.moves.
+func (r *RevertRound) trackMoves(ctx context.Context, node int, method, target string, body, result any) error {
+	if move, ok := body.(moveplan.Request); ok && !move.DryRun {
+		queue, request := path.Base(path.Dir(target)), &moveRequest{group: move.Group}
+		r.moves.mu.Lock()
+		r.moves.requests[queue] = append(r.moves.requests[queue], request)
+		r.moves.mu.Unlock()
+		defer func() {
+			r.moves.mu.Lock()
+			defer r.moves.mu.Unlock()
+			request.ended = r.c.rec.Now()
+		}()
+	}
+	return r.c.callJSON(ctx, node+1, method, target, body, result)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,8 +16,14 @@ import (
 // revertPeriod is the pause between a confirm and the same publisher's next message.
 const revertPeriod = 20 * time.Millisecond
 
-// movingSuffix ends the names of the queues that a round moves.
-const movingSuffix = "-moving"
+// The names of the queues that a round moves end with one of these suffixes.
+const (
+	movingSuffix = "-moving"
+	seldomSuffix = "-moving-seldom"
+)
+
+// seldomPause exceeds the usual time between two copies.
+const seldomPause = 15 * time.Second
 
 // RevertRound is the workload for faults that revert a majority of disks. The other workloads cannot run then, because their checks assume
 // that no committed change is ever lost.
@@ -34,7 +39,7 @@ type RevertRound struct {
 	stop, stopLoad   context.CancelFunc
 	startConsumer    func(queue string, node int)
 	deferred         []string
-	requests         moveRequests
+	moves            moveTracker
 
 	mu        sync.Mutex
 	queues    []string
@@ -51,7 +56,7 @@ type route struct {
 // StartRevertRound starts the clients of a round that has no queues yet. The caller must call Stop.
 func (c *Clients) StartRevertRound(ctx context.Context, number int, moveQueues bool) *RevertRound {
 	r := &RevertRound{c: c, prefix: fmt.Sprintf("revert%d-", number), moveQueues: moveQueues, confirmed: map[route]time.Duration{}}
-	r.requests.open, r.requests.ended = map[string]int{}, map[string]time.Duration{}
+	r.moves.requests, r.moves.stays = map[string][]*moveRequest{}, map[string]stay{}
 	ctx, r.stop = context.WithCancel(ctx)
 	r.startConsumer = func(queue string, node int) { r.running.Go(func() { r.consume(ctx, queue, node) }) }
 	load, stopLoad := context.WithCancel(ctx)
@@ -60,9 +65,9 @@ func (c *Clients) StartRevertRound(ctx context.Context, number int, moveQueues b
 		r.loading.Go(func() { r.publish(load, node) })
 	}
 	if moveQueues {
-		operator := c.mover(func(queue string) bool { return !strings.HasSuffix(queue, movingSuffix) })
+		operator := c.mover(r.stays)
 		operator.Seed += uint64(number)
-		operator.Call = r.trackMoves()
+		operator.Call = r.trackMoves
 		r.loading.Go(func() { operator.Run(load) })
 	}
 	return r
@@ -80,9 +85,14 @@ func (r *RevertRound) AddOneReplicaQueue(ctx context.Context, node int) error {
 func (r *RevertRound) AddQueue(ctx context.Context, node int) error {
 	number := len(r.listQueues()) + 1
 	queue, consumed := fmt.Sprint(r.prefix, "q", number), number%3 == 0
-	// With more nodes than replicas, a revert can erase all earlier messages of a queue that moves. Half of the queues therefore stay.
-	if r.moveQueues && (len(r.c.hosts) <= history.Replicas || number%2 == 1) {
+	// With more nodes than replicas, a queue that moves constantly is rarely on two copies of one group, so a revert may erase all its
+	// messages. Half of the queues therefore stay, and a quarter move seldom.
+	switch {
+	case !r.moveQueues:
+	case len(r.c.hosts) <= history.Replicas || number%4 == 3:
 		queue += movingSuffix
+	case number%4 == 1:
+		queue += seldomSuffix
 	}
 	if err := r.c.retry(ctx, func() error { return r.c.request(ctx, node, r.declaration(queue)) }); err != nil {
 		return fmt.Errorf("declare %s through n%d: %w", queue, node, err)
@@ -156,7 +166,7 @@ func (r *RevertRound) consume(ctx context.Context, queue string, node int) {
 		if s.do(r.declaration(queue)) != nil {
 			return
 		}
-		sub, err := r.c.subscribe(s, node, queue, queue, drainPrefetch, nil)
+		sub, err := r.c.subscribe(s, node, queue, OriginalName(queue), drainPrefetch, nil)
 		if err != nil {
 			return
 		}
@@ -197,7 +207,7 @@ func (r *RevertRound) Audit(ctx context.Context) error {
 	defer r.c.rec.Record(checkpoint)
 	return r.c.retry(ctx, func() error {
 		if overdue := r.c.rec.Overdue(checkpoint); len(overdue) > 0 {
-			return fmt.Errorf("%d messages are overdue", len(overdue))
+			return errors.Join(fmt.Errorf("%d messages are overdue", len(overdue)), r.recoverOrphans(ctx))
 		}
 		return r.c.request(ctx, 1, r.requireEmpty) // a queue may also hold messages that nothing has routed to it
 	})
