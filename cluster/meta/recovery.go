@@ -276,14 +276,20 @@ func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 	return errs
 }
 
-// hasLeader reports whether a running node says that it leads the group.
-func (gr *groupRecovery) hasLeader(ctx context.Context, g GroupInfo) bool {
-	for _, e := range gr.replicaStatuses(ctx, g) {
-		if e.err == nil && e.State == "leader" {
+// isIntact reports whether the running nodes have all committed entries of a group. A leader proves that, and so does a majority of open
+// replicas with data. A running node does not, because its replica may be corrupt.
+func (gr *groupRecovery) isIntact(ctx context.Context, g GroupInfo) bool {
+	intact := 0
+	for id, e := range gr.replicaStatuses(ctx, g) {
+		switch {
+		case e.err != nil:
+		case e.State == "leader":
 			return true
+		case e.Last > 0 && peer.RecoveryEpochOf(e.Term) == g.Life && slices.Contains(g.Replicas, id):
+			intact++
 		}
 	}
-	return false
+	return intact > len(g.Replicas)/2
 }
 
 // segmentGapsTimeout limits a query for a replica's missing segment files. The queried node may have to ask all other nodes.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/topology"
@@ -131,8 +130,8 @@ func (nr *nodeRemover) forgetServers(ctx context.Context, servers []Node, alive 
 			return fmt.Errorf("%s: %w: groups %v", name, ErrNeeded, groups)
 		}
 		if !force {
-			if groups := nr.leaderless(ctx, n.ID); len(groups) > 0 {
-				return fmt.Errorf("%s: %w: groups %v have no leader, so their other replicas may be corrupt", name, ErrNeeded, groups)
+			if groups := nr.unproven(ctx, n.ID); len(groups) > 0 {
+				return fmt.Errorf("%s: %w: groups %v have no leader, and too few of their other replicas are intact", name, ErrNeeded, groups)
 			}
 			if groups := nr.recovery.neededForSegments(ctx, nr.local.Groups(), n.ID, alive); len(groups) > 0 {
 				return fmt.Errorf("%s: %w: groups %v lack stream segment files that only this node may have", name, ErrNeeded, groups)
@@ -145,8 +144,8 @@ func (nr *nodeRemover) forgetServers(ctx context.Context, servers []Node, alive 
 	return nil
 }
 
-// leaderless returns the groups that can have messages on a stopped server, and elect no leader without it.
-func (nr *nodeRemover) leaderless(ctx context.Context, id string) (ids []uint64) {
+// unproven returns the groups that can have messages on a stopped server, and cannot prove that they are intact without it.
+func (nr *nodeRemover) unproven(ctx context.Context, id string) []uint64 {
 	var groups []GroupInfo
 	nr.fsm.view(func(s *state) {
 		v := view{queues: make(map[uint64]int), retained: s.mqtt.RetainedGroup()}
@@ -156,24 +155,14 @@ func (nr *nodeRemover) leaderless(ctx context.Context, id string) (ids []uint64)
 			}
 		}
 	})
-	led := make([]bool, len(groups))
-	var asking sync.WaitGroup
-	for i, g := range groups {
-		asking.Go(func() {
-			for began := time.Now(); ; { // the server may only just have stopped
-				if led[i] = nr.recovery.hasLeader(ctx, g); led[i] || time.Since(began) >= leaderlessWait || !wait.Sleep(ctx, pollInterval) {
-					return
-				}
+	return groupsWhere(groups, func(g GroupInfo) bool {
+		for began := time.Now(); !nr.recovery.isIntact(ctx, g); { // a replica may still be opening
+			if time.Since(began) >= leaderlessWait || !wait.Sleep(ctx, pollInterval) {
+				return true
 			}
-		})
-	}
-	asking.Wait()
-	for i, g := range groups {
-		if !led[i] {
-			ids = append(ids, g.ID)
 		}
-	}
-	return ids
+		return false
+	})
 }
 
 func (nr *nodeRemover) forget(ctx context.Context, id string) error {

@@ -57,22 +57,23 @@ func (t *leaderState) forget(ctx context.Context, v view) error {
 	return errs
 }
 
-// dependents returns the groups with messages that a stopped server alone may have. Running nodes are no proof to the contrary, because
-// their replicas may be corrupt. Only a leader is, if another replica also has all the segment files.
-func (t *leaderState) dependents(ctx context.Context, v view, id string) (ids []uint64) {
-	groups := hosted(v.groups, id)
-	needs := make([]bool, len(groups))
+// dependents returns the groups with messages that a stopped server alone may have, in their logs or in their segment files.
+func (t *leaderState) dependents(ctx context.Context, v view, id string) []uint64 {
+	return groupsWhere(hosted(v.groups, id), func(g GroupInfo) bool {
+		return v.stores(g) && (!v.hasMajority(g) || !t.recovery.isIntact(ctx, g) || len(t.recovery.neededForSegments(ctx, []GroupInfo{g}, id, v.alive)) > 0)
+	})
+}
+
+// groupsWhere checks a slow condition for all groups at once, and returns the IDs of those that meet it.
+func groupsWhere(groups []GroupInfo, condition func(GroupInfo) bool) (ids []uint64) {
+	met := make([]bool, len(groups))
 	var asking sync.WaitGroup
 	for i, g := range groups {
-		if v.stores(g) {
-			asking.Go(func() {
-				needs[i] = !v.hasMajority(g) || !t.recovery.hasLeader(ctx, g) || len(t.recovery.neededForSegments(ctx, groups[i:i+1], id, v.alive)) > 0
-			})
-		}
+		asking.Go(func() { met[i] = condition(g) })
 	}
 	asking.Wait()
 	for i, g := range groups {
-		if needs[i] {
+		if met[i] {
 			ids = append(ids, g.ID)
 		}
 	}

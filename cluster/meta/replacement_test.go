@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -230,4 +231,40 @@ func TestForgetWaitsForAnElection(t *testing.T) {
 		time.AfterFunc(2*time.Second, func() { led.Store(true) })
 		must(t, nodes[0].running().Forget(t.Context(), "c", false))
 	})
+}
+
+// A majority of intact replicas has every committed entry, even if it elects no leader.
+func TestForgetNeedsNoForceIfAMajorityOfReplicasIsIntact(t *testing.T) {
+	intact := peer.Replica{State: "candidate", Term: 2, LastTerm: 1, Last: 9}
+	for name, tc := range map[string]struct {
+		replica peer.Replica
+		err     error
+		want    error
+	}{
+		"intact":                    {replica: intact},
+		"closed":                    {err: errReplicaClosed, want: ErrNeeded},
+		"empty":                     {replica: peer.Replica{State: "follower"}, want: ErrNeeded},
+		"of another recovery epoch": {replica: peer.Replica{State: "follower", Term: peer.FirstTerm(1), Last: 9}, want: ErrNeeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *simCluster) {
+				c.simulateMoves(t)
+				nodes := c.addAll(func(cfg *Config) {
+					cfg.Replica = func(_ context.Context, id string, _ uint64) (peer.Replica, error) {
+						if strings.HasPrefix(id, "b@") {
+							return tc.replica, tc.err
+						}
+						return intact, nil
+					}
+				}, "a", "b", "c")
+				c.awaitPlacement(t, 12, "a", "b", "c")
+				nodes[0].groupOfSize(t, 3, "q")
+				nodes[2].stop()
+				time.Sleep(time.Minute)
+				if err := nodes[0].running().Forget(t.Context(), "c", false); !errors.Is(err, tc.want) {
+					t.Errorf("Forget: %v, want %v", err, tc.want)
+				}
+			})
+		})
+	}
 }
