@@ -245,12 +245,12 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 
 // recoverLostGroups recovers the groups that have lost their majority to removed nodes, if that cannot lose anything more.
 func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
-	// A node that is down may hold a replica unknown to the meta group.
-	down := slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] })
 	var errs error
 	for _, g := range v.groups {
+		// A node that is down may hold a replica unknown to the meta group, and a listed replica may hold queues unknown to it.
+		down := slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] && (v.stores(g) || g.Hosts(n.ID)) })
 		left := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return slices.Contains(v.forgotten, id) })
-		if len(left) > len(g.Replicas)/2 || (v.stores(g) && (down || len(left) > 0)) {
+		if len(left) > len(g.Replicas)/2 || down || (v.stores(g) && len(left) > 0) {
 			continue
 		}
 		r, err := t.recovery.planRecovery(ctx, g)

@@ -268,3 +268,40 @@ func TestForgetNeedsNoForceIfAMajorityOfReplicasIsIntact(t *testing.T) {
 		})
 	}
 }
+
+// The group may have orphans that were never reported. Re-creating it would make the stopped node discard its replica.
+func TestGroupWithoutKnownQueuesWaitsForAReplicaThatIsDown(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		var partnerID atomic.Value
+		ask := func(cfg *Config) {
+			cfg.Replica = func(_ context.Context, id string, _ uint64) (peer.Replica, error) {
+				if id == partnerID.Load() {
+					return peer.Replica{State: "candidate", LastTerm: 1, Last: 9}, nil
+				}
+				return peer.Replica{}, errReplicaClosed
+			}
+		}
+		nodes := c.addAll(ask, "a", "b", "c", "d", "e")
+		c.awaitPlacement(t, 20, "a", "b", "c", "d", "e")
+		eventually(t, time.Minute, "all nodes vote", func() bool { return len(nodes[0].running().Status().Voters) == 5 })
+		old := nodes[4]
+		id := old.groupOfSize(t, 2, "")
+		g, _ := old.running().Group(id)
+		i := slices.IndexFunc(nodes, func(n *simNode) bool { return g.Hosts(n.id()) })
+		partner, m := nodes[i], nodes[(i+1)%4].running()
+		partnerID.Store(partner.id())
+		partner.stop()
+		old.stop()
+		c.addAll(ask, "e")
+		time.Sleep(2 * time.Minute)
+		if g, _ := m.Group(id); g.Life != 0 {
+			t.Fatalf("the group was recovered without the replica on %s: %+v", partner.id(), g)
+		}
+		partner.start()
+		eventually(t, time.Minute, "the group continues from that replica", func() bool {
+			g, _ := m.Group(id)
+			return g.Heir == partner.id() && !g.Empty
+		})
+	})
+}

@@ -137,6 +137,64 @@ func TestAnOrphanIsRecoveredWithTheCommand(t *testing.T) {
 	w.awaitDoctor(ctx, t, n, "orphaned_queue", false)
 }
 
+// The meta group loses a queue with one replica. That replica's volume is not mounted at the next start, so the cluster cannot know that
+// it has messages, and replaces it.
+func TestAnUnreportedOrphanIsRecoveredFromAReplacedDirectory(t *testing.T) {
+	t.Parallel()
+	for name, knownGroup := range map[string]bool{"in a known group": true, "in a lost group": false} {
+		t.Run(name, func(t *testing.T) {
+			const messages = 5
+			ctx := guarded(t)
+			w := RunForTest(ctx, t, Options{})
+			holder := w.Nodes[0]
+			declare := func(queue string) *amqp.Channel {
+				ch := openChannel(t, holder)
+				must(t, ch.Confirm(false))
+				_, err := ch.QueueDeclare(queue, true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
+				must(t, err)
+				return ch
+			}
+			if knownGroup {
+				_, err := declare("earlier").QueueDelete("earlier", false, false, false)
+				must(t, err)
+			}
+			must(t, w.Stop(ctx))
+			for _, n := range w.Nodes {
+				must(t, os.CopyFS(n.Dir+".meta", os.DirFS(filepath.Join(n.Dir, "meta"))))
+			}
+			must(t, w.Start(ctx))
+			must(t, w.AwaitSettled(ctx))
+			publish(ctx, t, declare("payroll"), "payroll", messages)
+			must(t, w.Stop(ctx))
+			for _, n := range w.Nodes {
+				meta := filepath.Join(n.Dir, "meta")
+				must(t, errors.Join(os.RemoveAll(meta), os.Rename(n.Dir+".meta", meta)))
+			}
+			must(t, os.Rename(holder.Dir, holder.Dir+".volume"))
+			must(t, w.Start(ctx))
+			must(t, w.AwaitSettled(ctx))
+			must(t, holder.Stop(ctx))
+			must(t, errors.Join(os.RemoveAll(holder.Dir), os.Rename(holder.Dir+".volume", holder.Dir)))
+			must(t, holder.Start())
+			w.awaitDoctor(ctx, t, w.Nodes[1], "replaced_data_kept", true)
+
+			rescue := NewForTest(t, Options{Size: 1})
+			n := rescue.Nodes[0]
+			kept, err := filepath.Glob(filepath.Join(holder.Dir, "replaced-*"))
+			must(t, err)
+			must(t, errors.Join(os.RemoveAll(n.Dir), os.CopyFS(n.Dir, os.DirFS(kept[0]))))
+			must(t, n.Start())
+			rescue.insist(ctx, t, n, "Start it again", "force_standalone_khepri_boot")
+			<-n.Exited()
+			must(t, rescue.Start(ctx))
+			report := rescue.awaitDoctor(ctx, t, n, "orphaned_queue", true)
+			id := regexp.MustCompile(`recover_orphaned_queue (\d+)`).FindStringSubmatch(report)[1]
+			rescue.insist(ctx, t, n, "now has the messages", "recover_orphaned_queue", id, "found", "--vhost", "/")
+			take(ctx, t, openChannel(t, n), "found", messages)
+		})
+	}
+}
+
 // n1 loses its disk while its peers are down, and accepts messages. The peers then restart, with seeds that do not name n1.
 func TestClaimedNodeKeepsItsData(t *testing.T) {
 	t.Parallel()

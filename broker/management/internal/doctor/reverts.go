@@ -47,7 +47,8 @@ func (c *Cluster) replacedData() (found []Finding) {
 			Summary:  "Node " + n.Name + " keeps the data of a replaced data directory, which takes up disk space",
 			Evidence: []string{"The data is in " + list(n.Report.ReplacedData) + "."},
 			Remedy: "The data may hold the only copy of messages that an operator has given up, or that a restored snapshot has left without a queue. " +
-				"Move it to other storage, and keep it until you are sure that no message is missing. The node can keep running.",
+				"To get them, start a temporary node on a copy of the data, as the manual describes under 'A replaced directory returns'. " +
+				"Move the data to other storage, and keep it until you are sure that no message is missing. The node can keep running.",
 		})
 	}
 	return found
