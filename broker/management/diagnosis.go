@@ -44,7 +44,7 @@ func queryNodes(ctx context.Context, peers nodequery.Client, stuck nodequery.Req
 func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *nodeReports, cluster *health.Cluster, sum *stuckJSON) *doctor.Facts {
 	f := &doctor.Facts{
 		Cluster: doctor.Cluster{Health: *cluster, TieredStreams: tieredStreams(s.defs, cluster, req.VHosts)},
-		Targets: s.targets.missing(s.defs, req.VHosts), VHosts: req.VHosts, RevertedQueues: revertedQueues(s.defs, cluster, req.VHosts),
+		Targets: s.targets.missing(s.defs, req.VHosts), VHosts: req.VHosts,
 		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
 		Holders: mergeHolders(r.facts), Declarers: s.census.declarers(ctx, s.defs, s.peers, req, len(cluster.Nodes)),
 	}
@@ -56,7 +56,7 @@ func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *n
 			f.Cluster.Unchecked = append(f.Cluster.Unchecked, n.Name)
 		}
 	}
-	f.Cluster.WaitingQueues = waitingQueues(s.defs, cluster, req.VHosts)
+	f.Cluster.AffectedQueues = affectedQueues(s.defs, cluster, req.VHosts)
 	for _, q := range sum.Leaderless {
 		if !slices.ContainsFunc(cluster.Groups, func(g health.Group) bool { return g.ID == q.group && g.NeedsDirectory() }) {
 			f.Cluster.LeaderlessQueues = append(f.Cluster.LeaderlessQueues, q.Name)

@@ -8,7 +8,6 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/health"
 )
 
 // Remains describes the surviving replicas of a queue group that has lost its majority.
@@ -77,24 +76,4 @@ func (s *groupAPI) recoverGroup(w http.ResponseWriter, r *http.Request, p api.Pa
 	s.addContents(r.Context(), &left)
 	s.audit.Record(r, "group.recover", "group", id, "queues", left.Queues, "with", left.Heir, "without", left.Missing)
 	return api.Reply(w, left)
-}
-
-// waitingQueues names the queues in vhosts that wait for a missing data directory, by the name of its node.
-func waitingQueues(defs api.Catalog, cluster *health.Cluster, vhosts []string) map[string][]string {
-	names := make(map[string][]string)
-	for _, p := range cluster.Problems {
-		if p.Kind != health.DirectoryMissing {
-			continue
-		}
-		defs.View(func(t *topology.Topology) {
-			for _, group := range p.Groups {
-				for _, q := range t.QueuesIn(group) {
-					if slices.Contains(vhosts, q.VHost) {
-						names[p.Node] = append(names[p.Node], "'"+q.Name+"' in vhost '"+q.VHost+"'")
-					}
-				}
-			}
-		})
-	}
-	return names
 }

@@ -124,7 +124,7 @@ func restoreAllNodes(t *testing.T) {
 	w.startRestored(ctx, t, n1, n2)
 	fillQueue(ctx, t, n1, "orders", 10)
 	w.startRestored(ctx, t, n3)
-	w.wantRevertFinding(ctx, t, n1, `has these queues: \"orders\"`)
+	w.wantRevertFinding(ctx, t, n1, "has these queues: 'orders'")
 	w.followRunbook(ctx, t, n1, "until warrenctl transfer_leadership orders "+n3.Name+"; do sleep 1; done")
 	q, err := openChannel(t, n1).QueueDeclarePassive("orders", true, false, false, false, nil)
 	must(t, err)

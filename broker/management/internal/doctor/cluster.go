@@ -13,8 +13,8 @@ type Cluster struct {
 	LeaderlessQueues []string // the queues of groups without a leader, as far as the user may see them
 	Unchecked        []string // the nodes that did not report on their queues and clients
 
-	TieredStreams map[uint64]string   // by group, a stream that needs the object store, if the user may see one
-	WaitingQueues map[string][]string // by node, the queues that wait for its data directory, as far as the user may see them
+	TieredStreams  map[uint64]string   // by group, a stream that needs the object store, if the user may see one
+	AffectedQueues map[uint64][]string // by group, the queues that a revert or a missing data directory affects, as far as the user may see them
 }
 
 func (c *Cluster) findings() (found []Finding) {
@@ -135,7 +135,11 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 
 func (c *Cluster) explainMissingDirectory(f *Finding, p *health.Problem) {
 	f.Severity, f.Evidence = Critical, []string{"That directory may hold the only copy of messages in these queue groups: " + list(p.Groups) + "."}
-	if queues := c.WaitingQueues[p.Node]; len(queues) > 0 {
+	var queues []string
+	for _, group := range p.Groups {
+		queues = append(queues, c.AffectedQueues[group]...)
+	}
+	if len(queues) > 0 {
 		f.Evidence = append(f.Evidence, "Their queues include "+list(queues)+".")
 	}
 	giveUp := "warrenctl recover_queues --force. That recovers every queue group without a majority, so first run it without --force to list them"

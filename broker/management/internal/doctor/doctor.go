@@ -42,8 +42,6 @@ type Facts struct {
 	Declarers []Declarer // most queues first
 	Budgets   []Budget
 
-	RevertedQueues map[uint64][]string // the queues of the groups that a revert concerns, as far as the user may see them
-
 	Refusals  []Refusal
 	Consumers []Consumer // the notable ones
 	Overtaken []Overtaken

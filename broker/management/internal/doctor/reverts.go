@@ -21,7 +21,7 @@ func (f *Facts) reverts() (found []Finding) {
 				subject = fmt.Sprintf("the data of queue %q in vhost %q", e.Queue, e.VHost)
 			}
 			evidence := []string{"At " + e.At.UTC().Format(time.RFC3339) + ", " + e.What + ".", "Possible loss: " + e.Loss + "."}
-			if queues := f.RevertedQueues[e.Group]; len(queues) > 0 {
+			if queues := f.Cluster.AffectedQueues[e.Group]; len(queues) > 0 {
 				evidence = append(evidence, "The group now has these queues: "+list(queues)+".")
 			}
 			found = append(found, Finding{
