@@ -77,7 +77,7 @@ type Config struct {
 	// ClosedReplica asks a node how much of its closed replica is still readable. If ClosedReplica is nil, closed replicas
 	// are never used as a recovery source.
 	ClosedReplica func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
-	// StoredEpoch returns the recovery epoch of this node's replica of a queue group, or 0 if there is none. It may be nil.
+	// StoredEpoch returns the recovery epoch of this node's replica of a queue group, or 0. Only a standalone recovery calls it. It may be nil.
 	StoredEpoch func(group uint64) (uint64, error)
 	// SegmentGaps asks a node which segment files its replica lacks. If SegmentGaps is nil, every replica counts as complete.
 	SegmentGaps func(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error)

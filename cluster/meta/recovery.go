@@ -458,8 +458,9 @@ func (s *state) standAlone(c *pb.MetaStand) (r topology.Result, err error) {
 	}
 	for _, g := range s.sortedGroups() {
 		epoch := max(g.Life, c.GetEpochs()[g.ID]) + 1
-		err := s.forceRecovery(&pb.MetaRenew{Group: g.ID, Life: epoch, Heir: c.GetServer(), Empty: !g.Hosts(c.GetServer())})
-		if err != nil {
+		// Empty erases the local replica, which a meta group that has gone back in time may not list. A source without data starts empty anyway.
+		empty := !g.Hosts(c.GetServer()) && s.level < level.Seventh
+		if err := s.forceRecovery(&pb.MetaRenew{Group: g.ID, Life: epoch, Heir: c.GetServer(), Empty: empty}); err != nil {
 			return r, err
 		}
 	}

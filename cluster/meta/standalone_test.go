@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/level"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -92,4 +93,17 @@ func TestStandaloneRecoveryExceedsTheEpochsOfTheLocalReplicas(t *testing.T) {
 			t.Errorf("the group is %+v, want recovery epoch 4 with a stamp", g)
 		}
 	})
+}
+
+func TestStandaloneRecoveryKeepsAnUnlistedReplicaFromLevel7(t *testing.T) {
+	for at, empty := range map[uint64]bool{level.Sixth: true, level.Seventh: false} {
+		s := newState()
+		s.level, s.nodes["a"] = at, Node{ID: "a", Name: "a"}
+		s.groups[1] = GroupInfo{ID: 1, Replicas: []string{"b"}, Target: []string{"b"}, Preferred: "b", Size: 1}
+		_, err := s.standAlone(&pb.MetaStand{ClusterId: "new", Server: "a"})
+		must(t, err)
+		if g := s.groups[1]; g.Heir != "a" || g.Empty != empty {
+			t.Errorf("at level %d, the group is %+v", at, g)
+		}
+	}
 }

@@ -281,7 +281,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		SegmentGaps: func(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error) {
 			return b.cluster.Host.SegmentGaps(ctx, serverID, group)
 		},
-		StoredEpoch: func(group uint64) (uint64, error) { return b.cluster.Host.StoredEpoch(group) },
+		StoredEpoch: b.inspectRecoverySource,
 
 		MQTTLimits: b.cfg.Protocols.MQTTLimits, Events: b.outboxes.Events,
 

@@ -49,6 +49,23 @@ func (b *builder) onReplacing(group, from uint64) error {
 	return nil
 }
 
+// inspectRecoverySource implements meta.Config.StoredEpoch. It also reports a replica that the meta group does not list.
+func (b *builder) inspectRecoverySource(group uint64) (epoch uint64, err error) {
+	has, err := b.cluster.Host.HasData(group)
+	if err != nil {
+		return 0, err
+	}
+	if g, _ := b.cluster.Meta.Group(group); has && !g.Hosts(b.cluster.Self.Node) {
+		b.cluster.Reverts.Note(revert.Event{
+			Cause: "unlisted_replica",
+			Group: group,
+			What:  fmt.Sprintf("a forced recovery continued queue group %d from this node's replica, which the meta group did not list", group),
+			Loss:  "the publishes and acknowledgements that only the group's other replicas had, and the definitions that the meta group has lost",
+		})
+	}
+	return b.cluster.Host.StoredEpoch(group)
+}
+
 // onLostPublishes implements edge.Config.OnLoss. It may be the only sign that the single replica of a group has gone back.
 func (b *builder) onLostPublishes(group uint64) {
 	if b.recoveryEpochs()[group] > 0 { // a forced recovery explains the loss, and has announced it

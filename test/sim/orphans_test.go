@@ -138,36 +138,45 @@ func TestAQueueThatMovedToALostGroupKeepsItsMessages(t *testing.T) {
 	})
 }
 
-// The meta group loses the move of a queue group's only replica.
+// loseMoveOfOnlyReplica moves the only replica of the queue q from n1 to n2, and reverts the meta group to before the move.
+// The meta group also loses the definitions that meanwhile creates.
+func (c *Cluster) loseMoveOfOnlyReplica(t *testing.T, meanwhile func(*Script)) (group uint64) {
+	t.Helper()
+	m := c.Machines[0]
+	p := c.Publisher("p", m)
+	p.fillQueue("q", withReplicas(1), "1", "2")
+	time.Sleep(10 * time.Second)
+	copies := c.copyAllDisks()
+	mustRequest(t, m, http.MethodPost, "/api/queues/quorum/%2F/q/replicas/add", `{"node":"n2"}`)
+	c.Await(time.Minute, "the group has two replicas", func() bool { return len(groupOf(m, "q").Replicas) == 2 })
+	mustRequest(t, m, http.MethodDelete, "/api/queues/quorum/%2F/q/replicas/delete", `{"node":"n1"}`)
+	c.Await(time.Minute, "the replica has moved", func() bool { return len(groupOf(m, "q").Replicas) == 1 && c.Leads("q") == 1 })
+	p.Abort()
+	p = c.Publisher("p on n2", c.Machines[1])
+	meanwhile(p)
+	p.Abort()
+	time.Sleep(time.Minute) // the first node deletes its data
+	group = groupOf(m, "q").ID
+	for _, m := range c.Machines {
+		m.Stop()
+	}
+	for m, d := range copies {
+		m.disk.stores["meta"] = d.stores["meta"]
+	}
+	c.Start()
+	time.Sleep(time.Minute)
+	return group
+}
+
 func TestAnOnlyReplicaWhoseMoveWasLostIsTheRecoverySource(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
-		m := c.Machines[0]
-		p := c.Publisher("p", m)
-		p.fillQueue("q", wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)}, "1", "2")
-		p.Abort()
-		time.Sleep(10 * time.Second)
-		copies := c.copyAllDisks()
-		mustRequest(t, m, http.MethodPost, "/api/queues/quorum/%2F/q/replicas/add", `{"node":"n2"}`)
-		c.Await(time.Minute, "the group has two replicas", func() bool { return len(groupOf(m, "q").Replicas) == 2 })
-		mustRequest(t, m, http.MethodDelete, "/api/queues/quorum/%2F/q/replicas/delete", `{"node":"n1"}`)
-		c.Await(time.Minute, "the replica has moved", func() bool { return len(groupOf(m, "q").Replicas) == 1 && c.Leads("q") == 1 })
-		time.Sleep(time.Minute) // the first node deletes its data
-		group := groupOf(m, "q").ID
-		for _, m := range c.Machines {
-			m.Stop()
-		}
-		for m, d := range copies {
-			m.disk.stores["meta"] = d.stores["meta"]
-		}
-		c.Start()
-		time.Sleep(time.Minute)
-
+		m, group := c.Machines[0], c.loseMoveOfOnlyReplica(t, func(*Script) {})
 		mustRequest(t, m, http.MethodPost, fmt.Sprint("/api/warren/recovery/", group), "")
 		if !c.AwaitReady(time.Minute) {
 			return
 		}
 		time.Sleep(time.Minute) // the replica moves back
-		p = c.Publisher("p again", m)
+		p := c.Publisher("p again", m)
 		if got := strings.ReplaceAll(p.browsed(m, "q"), mark(true), ""); got != "1 2" {
 			t.Errorf("the queue holds %q", got)
 		}
