@@ -85,8 +85,8 @@ type Config struct {
 	// PublishTimeout limits the wait for the leader's response to a publish. The timeout applies only if the publisher can be notified of
 	// the failure. The default is 30 s, and a negative value disables the timeout.
 	PublishTimeout time.Duration
-	// OnLoss, if set, is called when a group turns out to lack messages that it had confirmed to this edge.
-	OnLoss func(group uint64)
+	// OnLoss, if set, is called when a group turns out to lack messages that it had confirmed to this edge, the last ones at the given time.
+	OnLoss func(group uint64, confirmed time.Time)
 	Logger *slog.Logger
 }
 

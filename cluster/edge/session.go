@@ -61,6 +61,7 @@ type session struct {
 	frame          frameWait
 	link           *publishLink
 	disconnectedAt time.Time // time of the first link failure since the last response, or zero
+	confirmedAt    time.Time // time of the last response that confirmed a batch
 	voided         bool      // the group has voided the batches in flight, because it does not serve the queues in away
 	away           []queue.ID
 	silent         bool // whether the publish timeout warning has been logged since the leader was lost
@@ -368,9 +369,9 @@ func (s *session) handleResponse(link *publishLink, a queue.Result, seq uint64, 
 	}
 	f := s.flights[0]
 	s.flights = slices.Delete(s.flights, 0, 1)
-	s.disconnectedAt, s.silent = time.Time{}, false
+	s.disconnectedAt, s.silent, s.confirmedAt = time.Time{}, false, time.Now()
 	if s.target.Group != 0 && len(s.flights)+len(s.sealed) == 0 {
-		s.linger.begin(f.receipts, s.receipts, time.Since(f.sent))
+		s.linger.begin(f.receipts, s.receipts, s.confirmedAt.Sub(f.sent))
 	}
 	send := s.ready()
 	s.mu.Unlock()
@@ -398,10 +399,9 @@ func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	}
 	s.e.logger.Warn("queue group lost confirmed messages in a forced recovery or on restored disks; publishing continues", "group", s.target.Group, "first_unconfirmed_batch", seq)
 	if report := s.e.cfg.OnLoss; report != nil {
-		go report(s.target.Group) // it may wait for locks that precede s.mu
+		go report(s.target.Group, s.confirmedAt) // it may wait for locks that precede s.mu
 	}
-	s.id.Incarnation += mix
-	s.seq, s.link = 0, nil // restart the numbering; clearing s.link makes handleResponse ignore responses with the old numbers
+	s.id.Incarnation, s.seq, s.link = s.id.Incarnation+mix, 0, nil // clearing s.link makes handleResponse ignore responses with the old numbers
 	for _, list := range [][]*flight{s.flights, s.sealed} {
 		for i, f := range list {
 			s.seq++

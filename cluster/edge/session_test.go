@@ -198,7 +198,7 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 		l := &local{}
 		e := newEdge(t, l)
 		var losses atomic.Int64
-		e.cfg.OnLoss = func(uint64) { losses.Add(1) }
+		e.cfg.OnLoss = func(uint64, time.Time) { losses.Add(1) }
 		confirms := &tally{seen: make(map[uint64]int)}
 		tag := uint64(0)
 		for epoch := range 3 {

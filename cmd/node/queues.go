@@ -152,6 +152,8 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 	if err != nil {
 		return fmt.Errorf("incarnation: %w", err)
 	}
+	losses := &lossReporter{reverts: b.cluster.Reverts, current: b.cluster.Meta.Current, recoveries: make(map[uint64]seenRecovery)}
+	b.cluster.Meta.WatchGroups(losses.noteRecoveries)
 	b.edge = edge.New(edge.Config{
 		Self:       b.cluster.Self,
 		Session:    queue.Session{Incarnation: incarnation, Epoch: b.cluster.Self.Epoch},
@@ -167,7 +169,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		CannotSend: b.view.CannotSendTo,
 		AnyGroup:   b.view.AnyLedGroup,
 		Caller:     adapt.Caller,
-		OnLoss:     b.onLostPublishes,
+		OnLoss:     losses.report,
 		Match:      management.MatchMessages,
 		Streams: edge.StreamConfig{
 			Level: b.cluster.Meta.Level, Replica: b.streamReplica, Name: b.view.QueueName, Clock: b.clock.Now, Filters: &b.stats.Filters.Streams,

@@ -65,16 +65,3 @@ func (b *builder) inspectRecoverySource(group uint64) (epoch uint64, err error) 
 	}
 	return b.cluster.Host.StoredEpoch(group)
 }
-
-// onLostPublishes implements edge.Config.OnLoss. It may be the only sign that the single replica of a group has gone back.
-func (b *builder) onLostPublishes(group uint64) {
-	if b.recoveryEpochs()[group] > 0 { // a forced recovery explains the loss, and has announced it
-		return
-	}
-	b.cluster.Reverts.Note(revert.Event{
-		Cause: "confirmed_messages_lost",
-		Group: group,
-		What:  fmt.Sprintf("queue group %d lacked messages that it had confirmed to this node's publishers", group),
-		Loss:  "the publishes and acknowledgements in that group's queues after the moment that it went back to",
-	})
-}

@@ -97,3 +97,44 @@ func TestAStandaloneRecoveryKeepsAReplicaThatTheMetaGroupDoesNotList(t *testing.
 		}
 	})
 }
+
+// One publisher loses messages in a forced recovery, and the other starts after it. The group's only replica then goes back.
+func TestAForcedRecoveryExplainsNoLaterLoss(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m, holder := c.Machines[0], c.Machines[2]
+		setup := c.Publisher("setup", holder)
+		setup.Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: withReplicas(1)})
+		setup.Abort()
+		early, late := c.Publisher("early", m), c.Publisher("late", c.Machines[1])
+		publish := func(body string, publishers ...*Script) {
+			for _, p := range publishers {
+				p.PublishTo("q", body)
+				p.AwaitConfirms(time.Minute)
+			}
+		}
+		expectReports := func(want int) {
+			t.Helper()
+			time.Sleep(10 * time.Second)
+			if report := m.request(http.MethodGet, "/api/warren/stuck", "").Body.String(); strings.Count(report, "confirmed_messages_lost") != want {
+				t.Errorf("%d nodes should report a loss: %s", want, report)
+			}
+		}
+		publish("1", early)
+		holder.Stop()
+		holder.Wipe()
+		holder.Start()
+		awaitReadiness(t, holder)
+		forceRecoveryOf(t, holder, "q")
+		publish("2", early, late)
+		expectReports(0)
+
+		before := holder.copyDisk()
+		publish("3", early, late)
+		holder.Kill()
+		holder.replaceDisk(before)
+		holder.Start()
+		awaitReadiness(t, holder)
+		publish("4", early, late)
+		expectReports(2)
+	})
+}
