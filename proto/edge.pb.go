@@ -238,7 +238,8 @@ type Consumer struct {
 	Filter        string        `protobuf:"bytes,11,opt,name=filter,proto3" json:"filter,omitempty"` // a JMS selector
 	StreamFilter  *StreamFilter `protobuf:"bytes,12,opt,name=stream_filter,json=streamFilter,proto3" json:"stream_filter,omitempty"`
 	Browse        bool          `protobuf:"varint,13,opt,name=browse,proto3" json:"browse,omitempty"`
-	Direct        bool          `protobuf:"varint,14,opt,name=direct,proto3" json:"direct,omitempty"` // from level 4
+	Direct        bool          `protobuf:"varint,14,opt,name=direct,proto3" json:"direct,omitempty"`                        // from level 4
+	SkipsSeen     bool          `protobuf:"varint,15,opt,name=skips_seen,json=skipsSeen,proto3" json:"skips_seen,omitempty"` // releases up to 0.5.0 ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,6 +368,13 @@ func (x *Consumer) GetBrowse() bool {
 func (x *Consumer) GetDirect() bool {
 	if x != nil {
 		return x.Direct
+	}
+	return false
+}
+
+func (x *Consumer) GetSkipsSeen() bool {
+	if x != nil {
+		return x.SkipsSeen
 	}
 	return false
 }
@@ -3498,7 +3506,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x1a\n" +
-	"\breturned\x18\x03 \x01(\rR\breturned\"\x87\x03\n" +
+	"\breturned\x18\x03 \x01(\rR\breturned\"\xa6\x03\n" +
 	"\bConsumer\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x15\n" +
 	"\x06no_ack\x18\x02 \x01(\bR\x05noAck\x12\x1c\n" +
@@ -3514,7 +3522,9 @@ const file_edge_proto_rawDesc = "" +
 	"\x06filter\x18\v \x01(\tR\x06filter\x12<\n" +
 	"\rstream_filter\x18\f \x01(\v2\x17.warren.v1.StreamFilterR\fstreamFilter\x12\x16\n" +
 	"\x06browse\x18\r \x01(\bR\x06browse\x12\x16\n" +
-	"\x06direct\x18\x0e \x01(\bR\x06direct\"F\n" +
+	"\x06direct\x18\x0e \x01(\bR\x06direct\x12\x1d\n" +
+	"\n" +
+	"skips_seen\x18\x0f \x01(\bR\tskipsSeen\"F\n" +
 	"\fStreamFilter\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\fR\x06values\x12\x1e\n" +
 	"\n" +

@@ -79,12 +79,11 @@ func (s *Source) showsCounts() bool {
 
 // ConsumeOptions describe a consumer.
 type ConsumeOptions struct {
-	Tag       string // if "", the broker generates a tag
-	NoAck     bool
-	Exclusive bool
-	Prefetch  int            // 0: no limit
-	Arguments map[string]any // such as x-priority and x-filter; must not be changed
-	Filters   filter.Set     // for AMQP 1.0 consumers, which have no x-filter
+	Tag                         string         // if "", the broker generates a tag
+	NoAck, Exclusive, SkipsSeen bool           // see leader.Consumer
+	Prefetch                    int            // 0: no limit
+	Arguments                   map[string]any // such as x-priority and x-filter; must not be changed
+	Filters                     filter.Set     // for AMQP 1.0 consumers, which have no x-filter
 	// DiscardUnselected makes Session.Consume receive all messages and discard any message that does not match x-filter. Set it if the
 	// queue exists only for this subscription, because no other consumer would take the unmatched messages.
 	DiscardUnselected bool
@@ -293,7 +292,7 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink c
 	}
 	opened, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: noAck, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
-		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse, SeekLater: true,
+		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse, SeekLater: true, SkipsSeen: k.SkipsSeen,
 	}, k.Memory, sink)
 	if err != nil {
 		return nil, err

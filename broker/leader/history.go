@@ -25,7 +25,7 @@ func (o *historyOutlet) Send(ev Event) { o.send(ev, o.e.store.Seen) }
 // verify reports whether a subscription may resume, and ends it otherwise. Its settlements then find no subscription, and are dropped.
 // unknown is set if this engine has not served the subscription.
 func (e *Engine) verify(at *attachment, q *queueRuntime, r Resume, unknown bool) bool {
-	reads := r.Consumer.Start.From != 0 && !r.Cancelled
+	reads := (r.Consumer.Start.From != 0 || r.Consumer.SkipsSeen) && !r.Cancelled
 	honored, served := true, true
 	var now lineage.Point
 	if r.History.Index > 0 && (reads || len(r.Held) > 0) {

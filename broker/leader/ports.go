@@ -46,6 +46,7 @@ type Consumer struct {
 	Tag       string
 	NoAck     bool
 	Exclusive bool
+	SkipsSeen bool      // it drops deliveries whose numbers it has seen, so it must end if the queue uses its numbers again
 	Priority  int32     // x-priority, 0 by default
 	Messages  int       // initial message credit; unlimited if negative
 	Bytes     int64     // initial byte credit

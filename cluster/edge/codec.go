@@ -225,7 +225,7 @@ func fromModification(m *pb.Modification) *leader.Modification {
 func toConsumer(c leader.Consumer) *pb.Consumer {
 	p := &pb.Consumer{
 		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Priority: c.Priority,
-		Messages: int64(c.Messages), Bytes: c.Bytes, Filter: c.Filter, Browse: c.Browse, Direct: c.Direct,
+		Messages: int64(c.Messages), Bytes: c.Bytes, Filter: c.Filter, Browse: c.Browse, Direct: c.Direct, SkipsSeen: c.SkipsSeen,
 	}
 	if f := c.StreamFilter; f != nil {
 		p.StreamFilter = &pb.StreamFilter{Unfiltered: f.Unfiltered}
@@ -246,7 +246,7 @@ func toConsumer(c leader.Consumer) *pb.Consumer {
 func fromConsumer(c *pb.Consumer) leader.Consumer {
 	l := leader.Consumer{
 		Tag: c.GetTag(), NoAck: c.GetNoAck(), Exclusive: c.GetExclusive(), Priority: c.GetPriority(),
-		Messages: int(c.GetMessages()), Bytes: c.GetBytes(), Filter: c.GetFilter(), Browse: c.GetBrowse(), Direct: c.GetDirect(),
+		Messages: int(c.GetMessages()), Bytes: c.GetBytes(), Filter: c.GetFilter(), Browse: c.GetBrowse(), Direct: c.GetDirect(), SkipsSeen: c.GetSkipsSeen(),
 	}
 	if f := c.GetStreamFilter(); f != nil {
 		l.StreamFilter = &filter.Stream{Unfiltered: f.Unfiltered}

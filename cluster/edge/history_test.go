@@ -136,6 +136,23 @@ func TestAConsumerWithoutMessagesOutlivesARevert(t *testing.T) {
 	})
 }
 
+func TestAConsumerThatSkipsSeenNumbersEndsAtARevert(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newHistoryRig(t, false)
+			k := r.consumeAt(r.edges()[remote], leader.Consumer{Messages: -1, SkipsSeen: true})
+			k.read()
+			r.wantMessages(0)
+			r.changeLeader()
+			r.wantCanceled(k, false)
+			r.replaceHistory("new")
+			r.changeLeader()
+			r.wantCanceled(k, true)
+			r.wantMessages(1)
+		})
+	}
+}
+
 func TestStreamConsumersEndWhenTheirStreamGoesBack(t *testing.T) {
 	for name, bodies := range map[string][]string{"shorter": {"new 1"}, "grown back": {"new 1", "new 2", "new 3"}} {
 		for _, direct := range []bool{true, false} {

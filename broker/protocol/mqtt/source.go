@@ -62,7 +62,7 @@ var _ consume.Sink = (*source)(nil)
 
 // newSource returns a source for the named queue. It fails if the client may not consume from the queue.
 func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions) (*source, error) {
-	o.Tag = consumerTag
+	o.Tag, o.SkipsSeen = consumerTag, true
 	subscriber, err := c.core.NewSubscriber(ctx, name, o)
 	if err != nil {
 		return nil, err
