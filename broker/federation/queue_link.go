@@ -21,8 +21,7 @@ const demandRetryDelay = time.Second
 // queueLink moves messages from an upstream queue to the local queue while the local queue is empty and has a waiting consumer.
 type queueLink struct {
 	*endpoints
-	cfg            *Config
-	warnedOfStream bool
+	cfg *Config
 }
 
 func (p *Provider) runQueueLink(ctx context.Context, l *Link, h *worker.Handle) error {
@@ -35,6 +34,7 @@ func (p *Provider) runQueueLink(ctx context.Context, l *Link, h *worker.Handle) 
 	if err := q.prepareUpstream(ctx); err != nil {
 		return err
 	}
+	// A stream refuses x-priority. That must stay so, because each new consumer would start at the end of the stream.
 	consume := wire.BasicConsume{Queue: l.Upstream.Queue, ConsumerTag: l.Upstream.ConsumerTag, Arguments: wire.Table{"x-priority": int64(-1)}}
 	from := func(ctx context.Context, prefetch int, noAck bool) (forward.Source, error) {
 		consume.NoAck = noAck
@@ -107,11 +107,6 @@ func (q *queueLink) rewrite(m *forward.Message) error {
 		return err
 	}
 	uri, source := q.uri.String(), q.link.Upstream.Queue
-	if !q.warnedOfStream && headerIndex(&p, "x-stream-offset") >= 0 { // no proof, because the header stays on a message that leaves a stream
-		q.warnedOfStream = true
-		q.warn(fmt.Sprintf("messages of the upstream queue %q have stream offsets; if it is a stream, the link skips every message that "+
-			"is published while the link is idle, so use a shovel instead", source))
-	}
 	visits, moved := takeVisits(&p, uri, source)
 	if !moved {
 		p.SetHeader("x-original-exchange", wire.AppendLongstr(nil, m.Exchange))

@@ -2,13 +2,11 @@ package federation
 
 import (
 	"reflect"
-	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/broker/worker"
 )
 
 func TestAQueueLinkRecordsItsHop(t *testing.T) {
@@ -43,19 +41,6 @@ func TestAQueueLinkRecordsItsHop(t *testing.T) {
 		p, err := wire.ParseProperties(m.Properties)
 		if err != nil || m.Exchange != "" || m.RoutingKey != "down" || p.UserID != "" || p.AppID != "app" || !reflect.DeepEqual(p.Headers, c.after) {
 			t.Errorf("%s: exchange %q, key %q, properties %+v, error %v", name, m.Exchange, m.RoutingKey, p, err)
-		}
-	}
-}
-
-func TestAQueueLinkWarnsOfAnUpstreamStream(t *testing.T) {
-	q := queueLink{endpoints: &endpoints{handle: worker.NewTestHandle(nil), link: &Link{Name: "down", Upstream: Upstream{Queue: "up"}}}}
-	for _, headers := range []wire.Table{nil, {"x-stream-offset": int64(7)}} {
-		properties, err := wire.Properties{Headers: headers}.Append(nil)
-		if err == nil {
-			err = q.rewrite(&forward.Message{Properties: properties})
-		}
-		if err != nil || strings.Contains(q.warning, "use a shovel") != (headers != nil) {
-			t.Errorf("headers %v: error %v, warning %q", headers, err, q.warning)
 		}
 	}
 }
