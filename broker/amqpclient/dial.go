@@ -46,6 +46,7 @@ type Config struct {
 	Local          LocalDialer // dials URIs without a host; if nil, such URIs are refused
 	Name           string      // shown in the server's list of connections
 	LinkName       string      // the name of an AMQP 1.0 link; "": random
+	AppendTimes    bool        // asks Warren to add the append time to each delivery from a stream
 	TrustUserID    bool        // lets a local connection publish with any user-id property
 	MessageSizeMax int         // the largest body that the server may send; 0: wire.BodySizeMax
 	// UncheckedProperties allows 0-9-1 deliveries with malformed properties. By default, they fail the connection.
@@ -106,6 +107,7 @@ func dial(ctx context.Context, u URI, cfg Config) (_ *Conn, err error) {
 	// As in RabbitMQ, the user and the password default to guest.
 	login := u.Login()
 	login.Product, login.Name, login.User, login.Password = "Warren", cfg.Name, cmp.Or(u.user, "guest"), *cmp.Or(u.password, new("guest"))
+	login.appendTimes = cfg.AppendTimes
 	err = c.handshake(login)
 	if !stop() {
 		err = context.Cause(ctx)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -63,7 +64,7 @@ func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l 
 	random := "warren-" + rand.Text()
 	attach.Name, u.amqp10.containerID = cmp.Or(cfg.LinkName, random), cmp.Or(u.amqp10.containerID, random)
 	stop := context.AfterFunc(ctx, func() { socket.Close() })
-	reply, err = l.handshake(u, cfg.Name, attach)
+	reply, err = l.handshake(u, &cfg, attach)
 	if !stop() {
 		err = context.Cause(ctx)
 	}
@@ -75,7 +76,7 @@ func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l 
 	return l, reply, nil
 }
 
-func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Attach, error) {
+func (l *link) handshake(u URI, cfg *Config, attach *wire10.Attach) (*wire10.Attach, error) {
 	if secured, ok := l.stream.(*tls.Conn); ok {
 		if err := secured.Handshake(); err != nil {
 			return nil, fmt.Errorf("TLS handshake failed: %w", err)
@@ -98,11 +99,14 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 		return nil, fmt.Errorf("login failed: %w", err)
 	}
 
+	properties := wire10.Map{{Key: wire10.Symbol("product"), Value: "Warren"}, {Key: wire10.Symbol("connection_name"), Value: cfg.Name}}
+	if cfg.AppendTimes {
+		properties = append(properties, wire10.Entry{Key: wire10.Symbol(origin.AppendTime), Value: true})
+	}
 	heartbeat := cmp.Or(u.heartbeat, defaultHeartbeat)
 	l.sendBytes(wire10.AppendFrame([]byte(wire10.HeaderAMQP), 0, &wire10.Open{
 		ContainerID: u.amqp10.containerID, Hostname: hostname,
-		MaxFrameSize: frameMax, IdleTimeout: uint32(heartbeat.Milliseconds()),
-		Properties: wire10.Map{{Key: wire10.Symbol("product"), Value: "Warren"}, {Key: wire10.Symbol("connection_name"), Value: name}},
+		MaxFrameSize: frameMax, IdleTimeout: uint32(heartbeat.Milliseconds()), Properties: properties,
 	}))
 	if err := expectHeader(in, wire10.HeaderAMQP); err != nil {
 		return nil, err
@@ -118,7 +122,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	}
 	product, _ := open.Properties.Get("product")
 	information, _ := open.Properties.Get("information")
-	l.hasStreams = hasStreams(product, information)
+	l.hasStreams, l.isWarren = hasStreams(product, information), isWarren(information)
 	if !l.hasStreams && attach.Role == wire10.Receiver {
 		attach.Source.Filter = nil // the filter holds the stream offset, which a broker without streams may reject
 	}

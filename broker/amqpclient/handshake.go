@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -22,6 +23,8 @@ type Login struct {
 	Heartbeat             time.Duration
 	FrameMax              uint32
 	ChannelMax            uint16
+
+	appendTimes bool // see Config.AppendTimes
 }
 
 // Handshake logs in and returns the negotiated limits. The caller handles all later frames. The frame reader must read from stream.
@@ -87,6 +90,9 @@ func (l Login) startOk(offered []string) (*wire.ConnectionStartOk, error) {
 			"consumer_cancel_notify": true, "exchange_exchange_bindings": true, "publisher_confirms": true,
 		},
 	}}
+	if l.appendTimes {
+		m.ClientProperties[origin.AppendTime] = true
+	}
 	switch m.Mechanism {
 	case plain:
 		m.Response = []byte("\x00" + l.User + "\x00" + l.Password)

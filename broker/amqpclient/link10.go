@@ -35,6 +35,7 @@ type link struct {
 	readTimeout    time.Duration
 	remoteHandle   uint32
 	hasStreams     bool
+	isWarren       bool
 	memory         *inboxMemory // nil for a Sender
 
 	// Used only by the reader.

@@ -23,7 +23,8 @@ type Receiver struct {
 	*link
 	prefetch   uint32
 	noAck      bool
-	properties wire10.Map // from the server's attach frame
+	properties wire10.Map      // from the server's attach frame
+	offered    []wire10.Symbol // the capabilities in that frame
 
 	// Guarded by mu.
 	partial   *Transfer // the partially received delivery
@@ -64,7 +65,8 @@ func DialReceiverAt(ctx context.Context, u URI, cfg Config, address string, star
 		l.abort(ErrClosed)
 		return nil, errors.New("the server only sends settled messages from this address, which a failure would lose; set ack-mode to no-ack to allow that")
 	}
-	r := &Receiver{link: l, prefetch: uint32(prefetch), noAck: noAck, properties: reply.Properties, unsettled: make(map[uint32]bool)}
+	r := &Receiver{link: l, prefetch: uint32(prefetch), noAck: noAck, unsettled: make(map[uint32]bool)}
+	r.properties, r.offered = reply.Properties, reply.OfferedCapabilities
 	l.mu.Lock()
 	if l.err == nil {
 		l.memory = newInboxMemory(cfg)

@@ -1,9 +1,8 @@
 package core
 
 import (
-	"strings"
-
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/internal/mover"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
@@ -18,18 +17,7 @@ import (
 // republished the message would get the same exemptions. Being a mover needs no permission, because any publisher gets the same result by
 // omitting the deduplication ID and x-deliver-at.
 
-// isMover reports whether the client properties identify a mover from RabbitMQ or from any Warren release.
-func (i *Info) isMover() bool {
-	name := i.ClientName()
-	link := name == "Shovel" || strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
-	if i.ClientProperties["product"] == "Warren" {
-		// warrenctl consume only writes messages out, so the messages that it has prefetched must not count as failed when it exits.
-		return link || name == "warrenctl migrate" || name == "warrenctl consume"
-	}
-	// RabbitMQ's AMQP 1.0 shovel does not name its connections. Recognize it by "ignore-maintenance", a property meant only for shovels.
-	platform, _ := i.ClientProperties["platform"].(string)
-	return strings.HasPrefix(platform, "Erlang") && (link || i.ClientProperties["ignore-maintenance"] == true)
-}
+func (i *Info) isMover() bool { return mover.Is(i.ClientName(), i.ClientProperties) }
 
 // keepsOwnOffset reports whether the client is one of Warren's movers that remember their position in a stream. A stored offset would
 // override that position.

@@ -31,6 +31,7 @@ type Source struct {
 	rateLimited      bool
 	countsDeliveries bool
 	amqp10           bool // the consumer uses AMQP 1.0
+	appendTimes      bool // the client has asked for origin.AppendTime
 	maxPropertyBytes int
 }
 
@@ -55,12 +56,15 @@ func (c *Client) sourceWith(q *topology.Queue, settings queue.Settings) Source {
 }
 
 // Annotate adds the delivery count headers or the stream offset header to a delivery. It also converts an AMQP 1.0 message to the 0-9-1
-// format. It does nothing for an AMQP 1.0 consumer.
+// format. For an AMQP 1.0 consumer, it adds only the append time.
 func (s *Source) Annotate(d *leader.Delivery) {
+	m := &d.Message
+	if s.appendTimes && d.AppendedAt != 0 {
+		m.Properties = origin.WithAppendTime(m.Properties, d.AppendedAt)
+	}
 	if s.amqp10 {
 		return
 	}
-	m := &d.Message
 	if d.Returned > 0 && s.showsCounts() {
 		m.Properties = message.WithDeliveryCounts(m.Properties, d.Returned, d.Failed)
 	}
@@ -184,7 +188,7 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 		return nil, err
 	}
 	k.Source = c.source(q)
-	k.amqp10 = o.AMQP10
+	k.amqp10, k.appendTimes = o.AMQP10, c.Info.ClientProperties[origin.AppendTime] == true
 	if err := k.applyArguments(); err != nil {
 		return nil, err
 	}

@@ -86,9 +86,9 @@ const (
 // Delivery is one message handed to a consumer. Its slices are immutable and may be kept.
 type Delivery struct {
 	Seq         uint64
+	AppendedAt  int64 // a stream message's append time, in Unix nanoseconds; 0 unless the edge has read it from a replica
 	Redelivered bool
-	// UniqueJob means that the message holds its deduplication ID until its settlement is committed.
-	UniqueJob bool
+	UniqueJob   bool // the message holds its deduplication ID until its settlement is committed
 	// UnackedLimited means that the queue limits its unacknowledged messages, so other deliveries may be waiting for the settlement.
 	UnackedLimited bool
 	Returned       uint32 // how often the message has been requeued

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -78,7 +79,7 @@ func (a *attempt) rewrite10(m *forward.Message) error {
 	if err != nil {
 		return err
 	}
-	head = appendMerged(head, wire10.CodeMessageAnnotations, s.MessageAnnotations, a.annotations(), "x-delivery-count", "x-acquired-count")
+	head = appendMerged(head, wire10.CodeMessageAnnotations, s.MessageAnnotations, a.annotations(), "x-delivery-count", "x-acquired-count", origin.AppendTime)
 	m.Properties, m.Body, m.AMQP10 = nil, slices.Concat(head, bare, s.Footer), true
 	return nil
 }

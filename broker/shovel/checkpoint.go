@@ -90,7 +90,7 @@ func MoveCheckpoint(p topology.Parameter, stored []byte, from, to uint64, stream
 	if err != nil || (c.Remaining == nil && c.Position == (position{})) {
 		return nil, err
 	}
-	c.Revision, c.Position.Seen, c.Position.SeenByPeer = 0, 0, false // the other cluster has its own clock
+	c.Revision, c.Position.Seen = 0, 0 // the other cluster has its own clock
 	if c.Remaining != nil {
 		c.Revision = to
 	}

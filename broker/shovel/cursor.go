@@ -15,11 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// rereadTimeout limits the wait for the last forwarded message, if the source does not report where its stream ends. If nothing arrives,
-// the shovel assumes that the stream has become shorter, and starts from the beginning.
-const rereadTimeout = 30 * time.Second
-
-var errStreamReplaced = errors.New("the stream no longer has the messages that the shovel has read; it will be read from its beginning")
+var errStreamReplaced = errors.New("the stream no longer has the messages that the shovel has read; it will be read again")
 
 // subscription is a consumer on the source, plus the queue details that the source broker reported.
 type subscription struct {
@@ -59,7 +55,7 @@ type cursor struct {
 type mark struct {
 	position
 	passed  int64
-	repeats bool // the position was reset to the beginning of the stream, so messages will be forwarded again
+	repeats bool // the position was set back, so messages will be forwarded again
 }
 
 type markedDelivery struct {
@@ -116,11 +112,12 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
 	case c.reported && !at.rereads():
-		if at.State == atTime && !c.fixedStart {
-			at.Seen = c.now().UnixMilli()
+		first := at.State == atTime && !c.fixedStart
+		*at = position{Source: at.Source, State: atOffset, Stream: c.origin.Stream, Next: c.origin.Offset, Seen: at.Seen}
+		if !first || at.Next == 0 {
+			return c, nil
 		}
-		*at = position{Source: at.Source, State: atOffset, Stream: c.origin.Stream, Next: c.origin.Offset, Seen: at.Seen, SeenByPeer: at.SeenByPeer}
-		return c, nil
+		at.Seen = c.now().UnixMilli() // open again, so that the probe records the message before the start
 	default:
 		return c, nil
 	}
@@ -144,11 +141,9 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 			c.unacked = append(c.unacked, markedDelivery{messages[i].Tag, c.head})
 		}
 		c.head.passed++
-		if offset, digest, ok := locate(&messages[i]); ok {
-			c.head.position = position{
-				Source: c.head.Source, State: atOffset, Stream: c.origin.Stream, Next: offset + 1, Digest: digest, Protocol: c.protocol, Seen: seen,
-				Properties: propertiesDigest(&messages[i]),
-			}
+		if after, ok := locate(&messages[i]); ok {
+			after.Source, after.Stream, after.Protocol, after.Seen = c.head.Source, c.origin.Stream, c.protocol, seen
+			c.head.position = after
 		} else if !c.isStream {
 			c.head.position = position{Source: c.head.Source, State: inQueue}
 		}
@@ -158,32 +153,18 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 
 // receiveFirst receives the first messages after subscribing, and checks that the stream continues at the saved position.
 func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
-	at, waiting := c.safe(), ctx
-	unprobed := at.rereads() && at.Stream == ""
-	if unprobed {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeout(ctx, rereadTimeout)
-		defer cancel()
-	}
-	messages, err := c.Source.Receive(waiting)
+	at := c.safe()
+	messages, err := c.Source.Receive(ctx)
 	if len(messages) == 0 {
-		if waiting.Err() != nil && ctx.Err() == nil {
-			c.wentBack(at.Next)
-			err = c.rewind()
-		}
 		return nil, err
 	}
-	switch offset, digest, ok := locate(&messages[0]); {
-	case !ok || at.Next == 0:
-	case offset >= at.Next && unprobed && c.filtered: // the filter may be hiding another message at the last forwarded offset
-		return nil, c.rewind()
-	case offset == at.Next:
-	case offset > at.Next:
+	switch after, ok := locate(&messages[0]); {
+	case !ok || at.Next == 0 || after.Next-1 == at.Next:
+	case after.Next > at.Next:
 		c.logger.Warn("shovel continues at a later stream offset than it saved; unless a filter skipped the messages in between, retention has removed them",
-			"saved_offset", at.Next, "offset", offset)
-	case offset != at.Next-1 || digest != at.Digest || (at.Properties != 0 && at.Properties != propertiesDigest(&messages[0])):
-		c.wentBack(at.Next)
-		return nil, c.rewind()
+			"saved_offset", at.Next, "offset", after.Next-1)
+	case !at.rereads() || !at.matches(after):
+		return nil, c.rewind(0)
 	case c.isStream: // skip the message that was reread for verification; in an ordinary queue it could be a new, identical message
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
@@ -196,10 +177,13 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 	return messages, err
 }
 
-func (c *cursor) rewind() error {
+// rewind reports that the source has gone back, and sets the position back to the given offset.
+func (c *cursor) rewind(offset int64) error {
+	c.wentBack(c.safe().Next)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.head.position, c.head.repeats = c.head.rewound(), true
+	c.head.Next = offset
 	return errStreamReplaced
 }
 

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
@@ -20,7 +22,9 @@ type letterStream struct {
 	forward.Source
 	letters string
 	next    int64
-	id      string // the message ID of all messages
+	id      string      // the message ID of all messages
+	times   []time.Time // the append times, if the source reports them
+	hidden  string      // the letters that a filter leaves out
 }
 
 func (s *letterStream) Ack([]uint64) error          { return nil }
@@ -38,7 +42,12 @@ func (s *letterStream) Receive(ctx context.Context) (messages []forward.Message,
 	for ; s.next < int64(len(s.letters)) && err == nil; s.next++ {
 		m := forward.Message{Tag: uint64(s.next), Body: []byte{s.letters[s.next]}}
 		m.Properties, err = wire.Properties{MessageID: s.id, Headers: wire.Table{streamOffset: s.next}}.Append(nil)
-		messages = append(messages, m)
+		if s.times != nil {
+			m.Properties = origin.WithAppendTime(m.Properties, s.times[s.next].UnixNano())
+		}
+		if !strings.Contains(s.hidden, string(m.Body)) {
+			messages = append(messages, m)
+		}
 	}
 	if messages == nil {
 		<-ctx.Done()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
@@ -19,10 +20,8 @@ const (
 	streamOffset = "x-stream-offset"
 	// sinceMargin widens a request such as "the last 30s" of a stream, so that no messages are missed while the request is in transit.
 	sinceMargin = 5 * time.Second
-	// seenMargin allows for differences in cluster time between the nodes of a Warren cluster.
-	seenMargin = time.Second
-	// skewMargin replaces seenMargin for clocks that Warren does not synchronize: those of RabbitMQ's nodes, and of a standby pair's clusters.
-	skewMargin = 30 * time.Second
+	// seenMargin allows for clock skew when position.Seen is compared with the times of a source's messages.
+	seenMargin = 2 * time.Second
 )
 
 // The values of position.State. They are persisted in checkpoints.
@@ -44,10 +43,11 @@ type position struct {
 	Properties uint64 `json:"properties,omitempty"`
 	// Protocol is the source protocol, on which Digest depends. It is empty if an earlier release has saved the position.
 	Protocol string `json:"protocol,omitempty"`
+	// Appended is the time at which the source stored the same message, in Unix milliseconds of its own clock; 0: not reported.
+	Appended int64 `json:"appended,omitempty"`
 	// Seen is a time by which the stream had all messages before Next, in Unix milliseconds of the shovel's cluster time; 0: unknown.
+	// It is the inexact substitute for Appended.
 	Seen int64 `json:"seen,omitempty"`
-	// SeenByPeer means that Seen is a time of the other cluster of a standby pair.
-	SeenByPeer bool `json:"seen_by_peer,omitempty"`
 }
 
 // rewound returns a position at the start of the source stream, without the saved stream identity.
@@ -57,13 +57,16 @@ func (p position) rewound() position { return position{Source: p.Source, State: 
 // that starts from an earlier copy of its disks keeps its identity, and uses its offsets again.
 func (p position) rereads() bool { return p.Digest != 0 }
 
-// afterSeen returns an x-stream-offset that selects only messages that were appended after Seen, unless the clocks differ by more than
-// the margin.
+// matches reports whether two positions follow the same message, as far as both know it.
+func (p position) matches(m position) bool {
+	agree := func(a, b uint64) bool { return a == b || a == 0 || b == 0 }
+	return m.Next == p.Next && agree(m.Digest, p.Digest) && agree(m.Properties, p.Properties) && agree(uint64(m.Appended), uint64(p.Appended))
+}
+
+// afterSeen returns an x-stream-offset that selects the messages that were appended later than the margin after Seen. It is an age, so the
+// source's clock need not show the same time as the shovel's.
 func (p position) afterSeen(now time.Time, margin time.Duration) string {
-	if p.SeenByPeer {
-		margin = skewMargin
-	}
-	if age := (now.Sub(time.UnixMilli(p.Seen)) - margin) / time.Second; p.Seen != 0 && age > 0 {
+	if age := (now.Sub(time.UnixMilli(p.Seen)) - margin) / time.Second; age > 0 {
 		return fmt.Sprintf("%ds", int64(age))
 	}
 	return "next"
@@ -120,23 +123,31 @@ func (d *Definition) sourceFingerprint() string {
 	return fmt.Sprintf("%x", sum[:12])
 }
 
-// locate returns a delivery's stream offset and a nonzero message digest that is stable across redeliveries.
-func locate(m *forward.Message) (offset int64, digest uint64, ok bool) {
+// locate returns the position after a delivery, with only the fields that describe the message. They are stable across redeliveries.
+func locate(m *forward.Message) (after position, ok bool) {
+	var offset, appended int64
 	content := m.Body
 	if m.AMQP10 {
 		if s, err := wire10.ScanMessage(m.Body); err == nil {
-			value, _ := wire10.SectionValue(s.MessageAnnotations).Lookup(streamOffset)
+			annotations := wire10.SectionValue(s.MessageAnnotations)
+			value, _ := annotations.Lookup(streamOffset)
 			offset, ok = value.Int()
+			value, _ = annotations.Lookup(origin.AppendTime)
+			appended, _ = value.Int()
 			content = s.Bare
 		}
 	} else if view, err := wire.ViewProperties(m.Properties); err == nil {
 		value, _ := view.Header(streamOffset)
-		offset, ok = topology.Integer(value)
+		if offset, ok = topology.Integer(value); ok {
+			value, _ = view.Header(origin.AppendTime)
+			appended, _ = topology.Integer(value)
+		}
 	}
 	if !ok || offset+1 <= 0 { // reject negative or overflowing offsets, since a publisher to an ordinary queue can set this header
-		return 0, 0, false
+		return position{}, false
 	}
-	return offset, uint64(len(content)+1)<<32 | uint64(crc32.ChecksumIEEE(content)), true
+	digest := uint64(len(content)+1)<<32 | uint64(crc32.ChecksumIEEE(content))
+	return position{State: atOffset, Next: offset + 1, Digest: digest, Properties: propertiesDigest(m), Appended: appended}, true
 }
 
 // propertiesDigest returns a nonzero digest of the properties that identify an AMQP 0-9-1 message. It leaves out the headers and the other

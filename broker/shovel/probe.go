@@ -8,77 +8,126 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 )
 
-// probeTimeout limits the wait for a message that is newer than the position, if the source does not report where a consumer starts.
-// If nothing arrives, the shovel assumes that the stream has no such message.
-const probeTimeout = 5 * time.Second
+const (
+	// rereadTimeout limits the wait for the last forwarded message. If nothing arrives from a source that does not report where its stream
+	// ends, the shovel assumes that the stream has become shorter.
+	rereadTimeout = 30 * time.Second
+	// probeTimeout limits the wait for a message that need not exist.
+	probeTimeout = 5 * time.Second
+)
 
-// probeStart is the x-stream-offset of a consumer that only inspects the stream. Such a consumer does not get the name src-consumer-name,
-// because Warren reports the origin only in a tag that it has generated.
+// probeStart is the x-stream-offset of a consumer that only inspects the stream. Such a consumer has no filters. It does not get the name
+// src-consumer-name either, because Warren reports the origin only in a tag that it has generated.
 type probeStart struct{ start any }
 
-// probe rewinds the cursor if a message below the position was appended after the shovel had read up to there. The source has then gone
-// back in time. Unlike the digest, this also works with filters, with identical messages, and before the first message.
+// probe rewinds the cursor if the source has gone back in time. It leaves the comparison of the last forwarded message to receiveFirst if
+// that message is certain to arrive there.
 func (c *cursor) probe(ctx context.Context) error {
 	at := c.head.position
 	if at.Next == 0 || (at.Seen == 0 && at.Digest == 0) {
 		return nil
 	}
-	newer, err := c.subscribe(ctx, probeStart{at.afterSeen(c.now(), seenMargin)}, 1, false)
-	if amqpclient.IsNotAStream(err) {
+	end, err := c.inspect(ctx, "next")
+	switch {
+	case amqpclient.IsNotAStream(err):
+		return nil
+	case err != nil:
+		return err
+	case end.reported && (!end.isStream || (at.Stream != "" && at.Stream != end.origin.Stream)): // open handles these
+		return nil
+	case end.reported && end.origin.Offset < at.Next:
+		return c.rewind(0)
+	case end.reported && at.rereads() && at.Appended != 0 && !c.filtered:
 		return nil
 	}
-	if err == nil {
-		err = newer.Close(ctx)
-	}
-	if err != nil {
+	last, retained, err := c.readLast(ctx, end.reported)
+	switch {
+	case err != nil || !retained:
 		return err
-	}
-	stream := newer.origin.Stream
-	reverted := stream != "" && (at.Stream == "" || at.Stream == stream) && newer.origin.Offset < at.Next
-	if !newer.reported && at.Seen != 0 {
-		reverted, err = c.probeByReading(ctx, at)
-	}
-	if !reverted || err != nil {
-		return err
-	}
-	c.wentBack(at.Next)
-	return c.rewind()
-}
-
-// probeByReading is the probe for RabbitMQ, which reveals an offset only by delivering its message. It first waits for the last forwarded
-// offset, because a shorter stream could grow back between the probe and the check of the digest.
-func (c *cursor) probeByReading(ctx context.Context, at position) (reverted bool, err error) {
-	if at.rereads() {
-		if _, found, err := c.firstOffset(ctx, at.Next-1, rereadTimeout); !found || err != nil {
-			return true, err
+	case last.Next == 0 && !end.reported, last.Next != 0 && last.Next <= at.Next && !at.matches(last):
+		return c.rewind(0)
+	case at.Appended == 0 || last.Appended == 0 || last.Next != at.Next:
+		if err := c.probeTimes(ctx, end.reported); err != nil {
+			return err
 		}
 	}
-	start := at.afterSeen(c.now(), skewMargin)
-	if start == "next" { // the stream has reached the position, so its next message cannot be below it
-		return false, nil
+	if last.Next == at.Next { // the position may lack these, because nothing is forwarded yet or the source has been upgraded
+		c.head.Digest, c.head.Properties, c.head.Appended, c.head.Protocol = last.Digest, last.Properties, last.Appended, c.protocol
 	}
-	offset, found, err := c.firstOffset(ctx, start, probeTimeout)
-	return found && offset < at.Next, err
+	return nil
 }
 
-// firstOffset returns the offset of the first message that a consumer with the given start receives within the timeout. A message without
-// an offset comes from an ordinary queue, and counts as the cursor's next one.
-func (c *cursor) firstOffset(ctx context.Context, start any, timeout time.Duration) (offset int64, found bool, err error) {
+// readLast reads the message before the position, or else the next one that the stream has. retained is false if the source reports that
+// retention has removed all messages before the position.
+func (c *cursor) readLast(ctx context.Context, reported bool) (last position, retained bool, err error) {
+	if reported {
+		if first, err := c.inspect(ctx, "first"); err != nil || first.origin.Offset >= c.head.Next {
+			return position{}, false, err
+		}
+	}
+	timeout := rereadTimeout
+	if reported && !c.head.rereads() { // the offset may never have had a message
+		timeout = probeTimeout
+	}
+	last, err = c.read(ctx, c.head.Next-1, timeout)
+	return last, true, err
+}
+
+// probeTimes is the check for a source that does not report append times. A message before the position must not be newer than the shovel's
+// last read. Clock skew can cause the same result as a revert, so the cursor goes back only to shortly before that read.
+func (c *cursor) probeTimes(ctx context.Context, reported bool) error {
+	at := c.head.position
+	start := at.afterSeen(c.now(), seenMargin)
+	if at.Seen == 0 || start == "next" { // the stream has reached the position, so its next message cannot be below it
+		return nil
+	}
+	offset, found, err := c.resolve(ctx, start, reported)
+	if err != nil || !found || offset >= at.Next {
+		return err
+	}
+	if offset, _, err = c.resolve(ctx, at.afterSeen(c.now(), -seenMargin), reported); err != nil {
+		return err
+	}
+	return c.rewind(min(offset, at.Next-1))
+}
+
+// resolve returns the offset at which a consumer starts. RabbitMQ reveals an offset only by delivering its message.
+func (c *cursor) resolve(ctx context.Context, start any, reported bool) (offset int64, found bool, err error) {
+	if reported {
+		s, err := c.inspect(ctx, start)
+		return s.origin.Offset, true, err
+	}
+	after, err := c.read(ctx, start, probeTimeout)
+	return max(after.Next-1, 0), after.Next != 0, err
+}
+
+// inspect returns what the source reports about a consumer with the given start. The consumer is closed.
+func (c *cursor) inspect(ctx context.Context, start any) (subscription, error) {
 	s, err := c.subscribe(ctx, probeStart{start}, 1, false)
 	if err != nil {
-		return 0, false, err
+		return s, err
+	}
+	return s, s.Close(ctx)
+}
+
+// read returns the position after the first message of a consumer with the given start. It is zero if nothing arrives within the timeout.
+// A message without an offset comes from an ordinary queue, and counts as the cursor's next one.
+func (c *cursor) read(ctx context.Context, start any, timeout time.Duration) (after position, err error) {
+	s, err := c.subscribe(ctx, probeStart{start}, 1, false)
+	if err != nil {
+		return after, err
 	}
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	messages, err := s.Receive(waiting)
-	if found = len(messages) > 0; found {
-		offset = c.head.Next
-		if own, _, ok := locate(&messages[0]); ok {
-			offset = own
+	if len(messages) > 0 {
+		var ok bool
+		if after, ok = locate(&messages[0]); !ok {
+			after.Next = c.head.Next + 1
 		}
 	}
 	if waiting.Err() != nil {
 		err = ctx.Err()
 	}
-	return offset, found, cmp.Or(err, s.Close(ctx))
+	return after, cmp.Or(err, s.Close(ctx))
 }

@@ -60,7 +60,7 @@ func (a *attempt) noteRevert(next int64) {
 	a.provider.Reverts.Note(revert.Event{
 		Cause: "shovel_source_went_back", VHost: a.key.VHost,
 		What: fmt.Sprintf("the source stream of shovel %q in vhost %q no longer had the same messages below offset %d, "+
-			"so the shovel reads it again from its beginning", a.key.Name, a.key.VHost, next),
+			"so the shovel reads them again", a.key.Name, a.key.VHost, next),
 		Loss: "the source's messages after its snapshot, if the shovel had not forwarded them; the destination gets duplicates",
 	})
 }

@@ -142,7 +142,7 @@ func (a *attempt) forward(ctx context.Context, from subscribe) error {
 func dial[C any](ctx context.Context, a *attempt, e *end, connected *string,
 	connect func(context.Context, amqpclient.URI, amqpclient.Config) (*C, error)) (*C, error) {
 	cfg := a.provider.Client
-	cfg.Name, cfg.MemoryVHost = "Shovel "+a.key.Name, a.key.VHost
+	cfg.Name, cfg.MemoryVHost, cfg.AppendTimes = "Shovel "+a.key.Name, a.key.VHost, e == &a.source
 	var failures []string
 	for _, i := range rand.Perm(len(e.uris)) {
 		uri := e.uris[i]

@@ -2,7 +2,6 @@ package shovel
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -16,11 +15,14 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// revertingSource is a fake stream that keeps its identity when it goes back in time. Like Warren, it reports where a consumer starts,
-// unless it is silent like RabbitMQ.
+// revertingSource is a fake stream that keeps its identity when it goes back in time. Like Warren, it reports where a consumer starts
+// and when it has stored a message, unless it is silent like RabbitMQ.
 type revertingSource struct {
 	silent   bool
-	id       string // the message ID of all messages
+	old      bool          // like release 0.5.0, it reports no append times
+	hidden   string        // the letters that the shovel's filter leaves out
+	skew     time.Duration // how far the clock of the stream's writer is ahead
+	id       string        // the message ID of all messages
 	letters  string
 	appended []time.Time
 	at       position // the shovel's checkpoint
@@ -30,13 +32,14 @@ type revertingSource struct {
 // write keeps the first messages, and appends others.
 func (s *revertingSource) write(keep int, letters string) {
 	s.letters = s.letters[:keep] + letters
-	s.appended = append(s.appended[:keep], slices.Repeat([]time.Time{time.Now()}, len(letters))...)
+	s.appended = append(s.appended[:keep], slices.Repeat([]time.Time{time.Now().Add(s.skew)}, len(letters))...)
 }
 
 func (s *revertingSource) subscribe(_ context.Context, start any, _ int, _ bool) (subscription, error) {
+	_, probes := start.(probeStart)
 	start = startOf(start)
 	offset, isOffset := start.(int64)
-	if !isOffset {
+	if !isOffset && start != "first" {
 		offset = int64(len(s.letters))
 	}
 	text, _ := start.(string)
@@ -46,6 +49,12 @@ func (s *revertingSource) subscribe(_ context.Context, start any, _ int, _ bool)
 		}
 	}
 	stream := &letterStream{letters: s.letters, next: offset, id: s.id}
+	if !probes {
+		stream.hidden = s.hidden
+	}
+	if !s.silent && !s.old {
+		stream.times = s.appended
+	}
 	if s.silent {
 		return subscription{Source: stream, isStream: true}, nil
 	}
@@ -55,7 +64,7 @@ func (s *revertingSource) subscribe(_ context.Context, start any, _ int, _ bool)
 // forward returns the messages of one attempt, and of the next one if the first has rewound.
 func (s *revertingSource) forward(t *testing.T) string {
 	c := newCursor(definitionWith(t, "src-queue", "log"), s.at, time.Now, slog.New(slog.DiscardHandler), func(int64) { s.reports++ })
-	c.subscribe = s.subscribe
+	c.subscribe, c.filtered = s.subscribe, s.hidden != ""
 	var got strings.Builder
 	source, err := c.open(t.Context(), 10, true)
 	if err == nil {
@@ -82,14 +91,15 @@ func TestShovelSkipsNothingOfASourceThatHasGoneBack(t *testing.T) {
 		keep        int
 		added, want string
 	}{
-		"intact":                    {"cde", time.Hour, 5, "fg", "fg"},
-		"intact and idle":           {"cde", time.Hour, 5, "", ""},
-		"intact, nothing forwarded": {"", time.Hour, 2, "cd", "cd"},
-		"longer":                    {"cde", time.Hour, 3, "wxyz", "abcwxyz"},
-		"longer at once":            {"cde", 0, 3, "wxyz", "abcwxyz"},
-		"shorter":                   {"cde", 0, 3, "w", "abcw"},
-		"identical messages":        {"ccc", 3 * time.Second, 3, "ccc", "abcccc"},
-		"nothing forwarded":         {"", 3 * time.Second, 1, "xyz", "axyz"},
+		"intact":                               {"cde", time.Hour, 5, "fg", "fg"},
+		"intact and idle":                      {"cde", time.Hour, 5, "", ""},
+		"intact, nothing forwarded":            {"", time.Hour, 2, "cd", "cd"},
+		"longer":                               {"cde", time.Hour, 3, "wxyz", "abcwxyz"},
+		"longer at once":                       {"cde", 0, 3, "wxyz", "abcwxyz"},
+		"shorter":                              {"cde", 0, 3, "w", "abcw"},
+		"identical messages":                   {"ccc", time.Millisecond, 3, "ccc", "abcccc"},
+		"identical messages, the clock behind": {"ccc", -time.Hour, 3, "ccc", "abcccc"},
+		"nothing forwarded":                    {"", time.Millisecond, 1, "byz", "abyz"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var s revertingSource
@@ -100,6 +110,7 @@ func TestShovelSkipsNothingOfASourceThatHasGoneBack(t *testing.T) {
 				t.Fatalf("%s: forwarded %q before the outage", name, got)
 			}
 			time.Sleep(c.outage)
+			s.skew = min(c.outage, 0)
 			s.write(c.keep, c.added)
 			if got := s.forward(t); got != c.want || (s.reports == 0) != strings.HasPrefix(name, "intact") {
 				t.Errorf("%s: forwarded %q with %d reports, want %q", name, got, s.reports, c.want)
@@ -117,7 +128,7 @@ func TestShovelSkipsNothingOfARabbitMQStreamThatHasGoneBack(t *testing.T) {
 		"intact":                           {time.Hour, 3, "cc", "", "cc"},
 		"intact and idle":                  {time.Hour, 3, "", "", ""},
 		"intact, at once":                  {0, 3, "c", "", "c"},
-		"identical messages":               {time.Minute, 1, "ccc", "", "cccc"},
+		"identical messages":               {3 * time.Second, 1, "ccc", "", "cccc"},
 		"identical messages, equally many": {time.Minute, 2, "c", "", "ccc"},
 		"shorter, without a new message":   {time.Minute, 1, "", "", "c"},
 		"other message IDs at once":        {0, 1, "ccc", "other", "cccc"},
@@ -136,19 +147,20 @@ func TestShovelSkipsNothingOfARabbitMQStreamThatHasGoneBack(t *testing.T) {
 	}
 }
 
-func TestAFilterCannotHideARevertOfAnUnidentifiedStream(t *testing.T) {
-	d := definitionWith(t, "src-consumer-args", map[string]any{"x-stream-filter": "f"})
-	at := position{Source: d.sourceFingerprint(), State: atOffset, Next: 2, Digest: 1}
-	c := newCursor(d, at, time.Now, slog.New(slog.DiscardHandler), func(int64) {})
-	c.subscribe = func(context.Context, any, int, bool) (subscription, error) {
-		return subscription{Source: &letterStream{letters: "wxyz", next: 3}, isStream: true}, nil
-	}
-	source, err := c.open(t.Context(), 10, false)
-	if err == nil {
-		_, err = source.Receive(t.Context())
-	}
-	if !errors.Is(err, errStreamReplaced) || c.safe().Next != 0 {
-		t.Errorf("got %v at %+v", err, c.safe())
+func TestAFilterHidesNoRevertAndCausesNoRepeat(t *testing.T) {
+	for _, silent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := revertingSource{silent: silent, hidden: "x", at: position{Source: "s", State: atOffset}}
+			for _, step := range []struct {
+				keep        int
+				added, want string
+			}{{0, "xab", "ab"}, {3, "xc", "c"}, {2, "dxx", "ad"}} {
+				s.write(step.keep, step.added)
+				if got := s.forward(t); got != step.want {
+					t.Errorf("silent %v: forwarded %q of %q, want %q", silent, got, s.letters, step.want)
+				}
+			}
+		})
 	}
 }
 
@@ -159,7 +171,8 @@ func TestTheCountOfAShovelStartsOverWithItsStream(t *testing.T) {
 	if err != nil || p.remaining != 2 {
 		t.Fatalf("got %+v, %v", p, err)
 	}
-	if err := p.cursor.rewind(); !errors.Is(err, errStreamReplaced) || p.save(t.Context(), 0) != nil {
+	p.cursor.wentBack = func(int64) {}
+	if err := p.cursor.rewind(0); !errors.Is(err, errStreamReplaced) || p.save(t.Context(), 0) != nil {
 		t.Fatal(err)
 	}
 	if p, err = loadProgress(t.Context(), a); err != nil || p.remaining != 9 {
@@ -167,44 +180,41 @@ func TestTheCountOfAShovelStartsOverWithItsStream(t *testing.T) {
 	}
 }
 
-func TestClockSkewWithinRabbitMQRepeatsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := revertingSource{silent: true, at: position{Source: "s", State: atOffset}}
-		s.write(0, "abc")
-		s.appended[2] = time.Now().Add(20 * time.Second) // the clock of the stream's writer is ahead
-		s.forward(t)
-		time.Sleep(time.Hour)
-		s.write(3, "d")
-		if got := s.forward(t); got != "d" || s.reports > 0 {
-			t.Errorf("forwarded %q with %d reports, want only the new message", got, s.reports)
-		}
-	})
+func TestClockSkewRepeatsAtMostTheLastMessagesOfASourceWithoutAppendTimes(t *testing.T) {
+	for name, c := range map[string]struct {
+		source revertingSource
+		skew   time.Duration
+		want   string
+	}{
+		"Warren":                      {revertingSource{}, time.Hour, "d"},
+		"RabbitMQ, within the margin": {revertingSource{silent: true}, time.Second, "d"},
+		"RabbitMQ":                    {revertingSource{silent: true}, time.Minute, "cd"},
+		"release 0.5.0":               {revertingSource{old: true}, time.Minute, "cd"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := c.source
+			s.at, s.skew = position{Source: "s", State: atOffset}, c.skew
+			s.write(0, "ab")
+			time.Sleep(10 * time.Minute)
+			s.write(2, "c")
+			s.forward(t)
+			time.Sleep(2 * time.Hour)
+			s.write(3, "d")
+			if got := s.forward(t); got != c.want || (s.reports == 0) != (c.want == "d") {
+				t.Errorf("%s: forwarded %q with %d reports, want %q", name, got, s.reports, c.want)
+			}
+		})
+	}
 }
 
-func TestAStandbyWhoseClockIsAheadRepeatsNothing(t *testing.T) {
+func TestAShovelLearnsTheAppendTimeFromAnUpgradedSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s revertingSource
+		s := revertingSource{old: true, at: position{Source: "s", State: atOffset}}
+		s.write(0, "cc")
 		s.forward(t)
-		s.write(0, "abc")
-		s.forward(t)
-		s.at.Seen -= 20_000 // the primary's clock is behind
-		stored, err := json.Marshal(checkpoint{Position: s.at})
-		if err != nil {
-			t.Fatal(err)
-		}
-		copied := ShiftCheckpoint(stored, "primary", "standby", 1)
-		if back := ShiftCheckpoint(copied, "standby", "primary", -1); string(back) != string(stored) {
-			t.Errorf("%s came back as %s", stored, back)
-		}
-		var c checkpoint
-		if err := json.Unmarshal(copied, &c); err != nil {
-			t.Fatal(err)
-		}
-		s.at = c.Position
-		time.Sleep(time.Hour)
-		s.write(3, "d")
-		if got := s.forward(t); got != "d" || s.reports > 0 {
-			t.Errorf("forwarded %q with %d reports, want only the new message", got, s.reports)
+		s.old = false
+		if got := s.forward(t); got != "" || s.at.Appended != s.appended[1].UnixMilli() {
+			t.Errorf("forwarded %q, and is at %+v", got, s.at)
 		}
 	})
 }

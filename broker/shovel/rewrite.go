@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/broker/typed"
 )
@@ -66,6 +67,7 @@ func (a *attempt) rewrite(m *forward.Message) error {
 			return err
 		}
 	}
+	m.Properties = origin.WithoutAppendTime(m.Properties)
 	if to.exchange != nil {
 		m.Exchange = *to.exchange
 	}

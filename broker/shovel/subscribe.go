@@ -21,11 +21,12 @@ func newSubscription(source forward.Source, report string, hasStreams bool) subs
 func (a *attempt) subscribe091(conn *amqpclient.Conn, queue string) subscribe {
 	return func(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error) {
 		name := a.consumerName
+		arguments := wire.Table{}
 		if p, probes := start.(probeStart); probes {
 			start, name = p.start, ""
+		} else {
+			maps.Copy(arguments, a.consumerArguments)
 		}
-		arguments := wire.Table{}
-		maps.Copy(arguments, a.consumerArguments)
 		if start != nil && conn.HasStreams() {
 			arguments[streamOffset] = start
 		}
@@ -63,7 +64,9 @@ func (a *attempt) subscribe10(ctx context.Context, start any, prefetch int, noAc
 	if err != nil {
 		return subscription{}, err
 	}
-	return newSubscription(source, r.Property(origin.Property), r.HasStreams()), nil
+	s := newSubscription(source, r.Property(origin.Property), r.HasStreams())
+	s.isStream = s.isStream || r.IsRabbitMQStream()
+	return s, nil
 }
 
 // HasTemporarySource reports whether the source queue exists only while the shovel is connected.

@@ -68,7 +68,7 @@ func (r *streamRecords) take() (d leader.Delivery, ok bool, err error) {
 			return d, false, err
 		}
 	}
-	d = leader.Delivery{Seq: r.next, Message: r.stored}
+	d = leader.Delivery{Seq: r.next, AppendedAt: r.buffer.Chunks[r.chunk-1].At, Message: r.stored}
 	if r.entries.IsEntry {
 		d.Message = r.opener.Record(int(r.next-r.first), r.name)
 	}
