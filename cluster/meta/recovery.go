@@ -247,9 +247,9 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 	var errs error
 	for _, g := range v.groups {
-		// A node that is down may hold a replica unknown to the meta group, and a listed replica may hold queues unknown to it.
-		down := slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] && (v.stores(g) || g.Hosts(n.ID)) })
 		left := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return slices.Contains(v.forgotten, id) })
+		// A node that is down may hold the only replica, which the meta group need not know of. Any replica may hold queues unknown to it.
+		down := slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] && (v.stores(g) || len(left) == 0 || g.Hosts(n.ID)) })
 		if len(left) > len(g.Replicas)/2 || down || (v.stores(g) && len(left) > 0) {
 			continue
 		}

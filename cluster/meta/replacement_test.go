@@ -305,3 +305,30 @@ func TestGroupWithoutKnownQueuesWaitsForAReplicaThatIsDown(t *testing.T) {
 		})
 	})
 }
+
+// A meta group that has gone back in time may not know that the only replica has moved to the stopped node.
+func TestGroupWithoutKnownQueuesOrReplicasWaitsForEveryNode(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		ask := func(cfg *Config) {
+			cfg.Replica = func(context.Context, string, uint64) (peer.Replica, error) { return peer.Replica{}, errReplicaClosed }
+		}
+		nodes := c.addAll(ask, "a", "b", "c", "d", "e")
+		c.awaitPlacement(t, 20, "a", "b", "c", "d", "e")
+		eventually(t, time.Minute, "all nodes vote", func() bool { return len(nodes[0].running().Status().Voters) == 5 })
+		old, unlisted, m := nodes[4], nodes[3], nodes[0].running()
+		id := old.groupOfSize(t, 1, "")
+		unlisted.stop()
+		old.stop()
+		c.addAll(ask, "e")
+		time.Sleep(2 * time.Minute)
+		if g, _ := m.Group(id); g.Life != 0 {
+			t.Fatalf("the group was re-created while %s was down: %+v", unlisted.id(), g)
+		}
+		unlisted.start()
+		eventually(t, time.Minute, "the group is re-created", func() bool {
+			g, _ := m.Group(id)
+			return g.Life == 1 && g.Empty
+		})
+	})
+}
