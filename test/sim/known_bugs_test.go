@@ -70,6 +70,7 @@ var revertBugs = []knownBug{
 	}},
 	{"a restore empties the queues that had moved", "revert-all", `lost: revert1-\S+ .* from revert1-q\d+-moving`, []patch{
 		{"cluster/relocation_repair.go", "if !m.proves {", "if true {"},
+		{"broker/queue/relocation.go", " && (!proves || q == nil || q.drained())", ""}, // or the unproven step is refused and repeated forever
 		{"cluster/peer/first_election.go", "if r == nil || t.first.joined.Load() {", "if true {"},
 		{"cluster/peer/first_election.go", "if t.abstains() {", "if false {"},
 	}},
