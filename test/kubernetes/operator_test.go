@@ -27,6 +27,7 @@ func TestClusterOperatorRequirements(t *testing.T) {
 		test func(context.Context, *testing.T, *statefulSet)
 	}{
 		{"restart", allPodsAreKilled}, {"roll", podsRollUnderLoad}, {"scale", clusterScales}, {"tls", onlyTLSIsServed}, {"foreign", rabbitmqDataIsRefused},
+		{"restore", volumesAreRestored},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), operatorLimit)
@@ -134,6 +135,36 @@ func onlyTLSIsServed(ctx context.Context, t *testing.T, s *statefulSet) {
 		kubectl exec mq-server-0 -- warrenctl check_delivery --cacert /etc/rabbitmq-tls/tls.crt amqps://operator:a-generated-password@`+name+`
 		kubectl delete pod mq-server-2 --timeout 2m
 		test -z "$(kubectl get events --field-selector reason=FailedPreStopHook --output name)"`)
+}
+
+// This follows docs/operate/snapshots.md. The cluster has no snapshot controller, so copies of the local volumes stand in for snapshots.
+func volumesAreRestored(ctx context.Context, t *testing.T, s *statefulSet) {
+	forEachVolume := func(commands string) {
+		s.run(ctx, t, `
+			kubectl scale statefulset/mq-server --replicas 0
+			kubectl wait --for=delete pods --selector app=mq --timeout 2m
+			for claim in persistence-mq-server-{0..2}; do
+				volume=$(kubectl get pv "$(kubectl get pvc $claim --output jsonpath='{.spec.volumeName}')" --output jsonpath='{.spec.local.path}')
+				`+commands+`
+			done`)
+		s.scale(ctx, t, 3)
+	}
+	s.scale(ctx, t, 3)
+	id := s.clusterID(ctx, t)
+	s.addGuest(ctx, t)
+	before, after := backlog{queue: "before", count: 1000, size: 128}, backlog{queue: "after", count: 1000, size: 128}
+	before.publish(ctx, t, s.address())
+	forEachVolume(`cp -a "$volume/warren" $claim`)
+	before.consume(ctx, t, s.address())
+	backlog{queue: "abandoned", count: 1000, size: 256}.publish(ctx, t, s.address())
+
+	forEachVolume(`rm -r "$volume/warren" && cp -a $claim "$volume/warren"`)
+	s.requireClusterID(ctx, t, id)
+	after.publish(ctx, t, s.address())
+	s.run(ctx, t, "kubectl delete pods --all --grace-period 0 --force")
+	s.awaitPods(ctx, t)
+	before.consume(ctx, t, s.address())
+	after.consume(ctx, t, s.address())
 }
 
 // This is what happens if someone changes spec.image of a running RabbitmqCluster.
