@@ -87,13 +87,13 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 	d := &details{}
 	l.read()
 	if timed {
-		d.ttls = l.ttls.part(i, j)
+		d.ttls = columnPart(l.ttls, i, j)
 	}
 	if ranked {
-		d.priorities = l.priorities.part(i, j)
+		d.priorities = columnPart(l.priorities, i, j)
 	}
 	if sized {
-		d.sizes = l.sizes.part(i, j)
+		d.sizes = columnPart(l.sizes, i, j)
 	}
 	if d.ttls == nil && d.priorities == nil && d.sizes == nil {
 		return nil

@@ -107,8 +107,8 @@ func (x *extra) like(y *extra) bool {
 		return false
 	}
 	d, e := x.detail(), y.detail()
-	return x.settled == nil && y.settled == nil && x.returned.like(y.returned) && x.death.like(y.death) &&
-		d.failed.like(e.failed) && d.ttls.like(e.ttls) && d.priorities.like(e.priorities) && d.sizes.like(e.sizes) && d.owner == e.owner
+	return x.settled == nil && y.settled == nil && sameUniform(x.returned, y.returned) && x.death.like(y.death) &&
+		sameUniform(d.failed, e.failed) && sameUniform(d.ttls, e.ttls) && sameUniform(d.priorities, e.priorities) && sameUniform(d.sizes, e.sizes) && d.owner == e.owner
 }
 
 // own returns a modifiable copy of x, which several runs share. The copy is for the run that starts at sequence number base.
@@ -127,7 +127,7 @@ type number interface {
 }
 
 // column holds one number per message of a run, at index seq - extra.base. To save memory, it has a single element if all the numbers are
-// equal, and none if they are all 0.
+// equal, and none if they are all 0. It has only one method, because every importer of this package compiles the methods again.
 type column[T number] []T
 
 // newColumn builds a column and takes ownership of values.
@@ -154,17 +154,17 @@ func (c column[T]) get(i uint32) T {
 	}
 }
 
-// part returns the column for messages [i, j).
-func (c column[T]) part(i, j uint32) column[T] {
+// columnPart returns the column for messages [i, j).
+func columnPart[T number](c column[T], i, j uint32) column[T] {
 	if len(c) <= 1 {
 		return c
 	}
 	return newColumn(c[i:j:j])
 }
 
-// collapse returns a uniform column if messages [i, j) all have the same number, and otherwise c.
-func (c column[T]) collapse(i, j uint32) column[T] {
-	if part := c.part(i, j); len(part) <= 1 {
+// collapseColumn returns a uniform column if messages [i, j) all have the same number, and otherwise c.
+func collapseColumn[T number](c column[T], i, j uint32) column[T] {
+	if part := columnPart(c, i, j); len(part) <= 1 {
 		return part
 	}
 	return c
@@ -172,11 +172,11 @@ func (c column[T]) collapse(i, j uint32) column[T] {
 
 // clonePart returns a modifiable copy of the column's values for messages [i, j).
 func clonePart(c column[uint32], i, j uint32) column[uint32] {
-	return append(column[uint32](nil), c.part(i, j)...)
+	return append(column[uint32](nil), columnPart(c, i, j)...)
 }
 
-// each expands the column to a separate element for each of n messages.
-func (c column[T]) each(n uint32) column[T] {
+// expandColumn expands the column to a separate element for each of n messages.
+func expandColumn[T number](c column[T], n uint32) column[T] {
 	if m := uint32(len(c)); m >= n && (m > 1 || n == 1) {
 		return c
 	}
@@ -187,14 +187,14 @@ func (c column[T]) each(n uint32) column[T] {
 	return all
 }
 
-// like reports whether every message in both columns has the same value.
-func (c column[T]) like(d column[T]) bool {
+// sameUniform reports whether every message in both columns has the same value.
+func sameUniform[T number](c, d column[T]) bool {
 	return len(c) <= 1 && len(c) == len(d) && c.get(0) == d.get(0)
 }
 
-// fill sets elements [i, j) in a column of n messages.
-func (c column[T]) fill(n, i, j uint32, v T) column[T] {
-	for c = c.each(n); i < j; i++ {
+// fillColumn sets elements [i, j) in a column of n messages.
+func fillColumn[T number](c column[T], n, i, j uint32, v T) column[T] {
+	for c = expandColumn(c, n); i < j; i++ {
 		c[i] = v
 	}
 	return c

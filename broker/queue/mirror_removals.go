@@ -204,12 +204,12 @@ func (c *chunk) setCounts(i int, first, last uint64, returned, failed uint32) {
 	x := c.needExtra(i)
 	size := uint32(c.runs[i].last()-x.base) + 1
 	from, to := uint32(first-x.base), uint32(last-x.base)+1
-	x.returned = x.returned.fill(size, from, to, returned)
+	x.returned = fillColumn(x.returned, size, from, to, returned)
 	if failed > 0 && x.details == nil {
 		x.details = &details{}
 	}
 	if failed > 0 || x.detail().failed != nil {
-		x.details.failed = x.details.failed.fill(size, from, to, failed)
+		x.details.failed = fillColumn(x.details.failed, size, from, to, failed)
 	}
 	c.shareExtra(i)
 }

@@ -165,12 +165,12 @@ func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
 		x := c.needExtra(run)
 		size := uint32(c.runs[run].last()-x.base) + 1
 		from, to := uint32(first-x.base), uint32(last-x.base)+1
-		x.returned = x.returned.fill(size, from, to, span.Returned)
+		x.returned = fillColumn(x.returned, size, from, to, span.Returned)
 		if n := q.restoredExceptions(m, span); n > 0 {
 			if x.details == nil {
 				x.details = &details{}
 			}
-			x.details.failed = x.details.failed.fill(size, from, to, n)
+			x.details.failed = fillColumn(x.details.failed, size, from, to, n)
 		}
 	})
 }

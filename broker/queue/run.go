@@ -290,13 +290,13 @@ func (c *chunk) remove(i, j int) {
 func (c *chunk) requeue(i int, first, last uint64, failed bool) (n uint64) {
 	x := c.needExtra(i)
 	size := uint32(c.runs[i].last()-x.base) + 1
-	x.returned = x.returned.each(size)
+	x.returned = expandColumn(x.returned, size)
 	var failures column[uint32]
 	if failed {
 		if x.details == nil {
 			x.details = &details{}
 		}
-		failures = x.details.failed.each(size)
+		failures = expandColumn(x.details.failed, size)
 		x.details.failed = failures
 	}
 	for o := uint32(first - x.base); o <= uint32(last-x.base); o++ {
@@ -324,12 +324,12 @@ func (c *chunk) shareExtra(i int) {
 		return
 	}
 	from := uint32(r.first - x.base)
-	x.returned = x.returned.collapse(from, from+r.count)
+	x.returned = collapseColumn(x.returned, from, from+r.count)
 	if len(x.returned) > 1 {
 		return
 	}
 	if x.details != nil {
-		x.details.failed = x.details.failed.collapse(from, from+r.count)
+		x.details.failed = collapseColumn(x.details.failed, from, from+r.count)
 	}
 	for _, other := range c.extras {
 		if x.like(other) {

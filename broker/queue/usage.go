@@ -101,7 +101,7 @@ func (l *load) readOwners() column[uint64] {
 			l.entries += n
 		}
 		if owner := m.Extensions.Owner(); err == nil && owner != 0 {
-			owners = owners.fill(l.section.Count, i, i+n, uint64(owner))
+			owners = fillColumn(owners, l.section.Count, i, i+n, uint64(owner))
 		}
 	}
 	l.owners = newColumn(owners)
