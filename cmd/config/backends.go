@@ -71,13 +71,7 @@ func (s *Settings) httpBackend() []Setting {
 
 // cacheTTL parses the lifetime of cached results. It stores 0 as the shortest duration, because a zero node.Cache.Time selects the default.
 func cacheTTL(to *time.Duration) *value[time.Duration] {
-	v := duration(to, time.Millisecond)
-	parse := v.parse
-	v.parse = func(s string) (time.Duration, error) {
-		d, err := parse(s)
-		return max(d, time.Nanosecond), err
-	}
-	return v
+	return duration(to, time.Millisecond).converted(func(d time.Duration) time.Duration { return max(d, time.Nanosecond) })
 }
 
 func unverified(to *bool) *value[bool] {

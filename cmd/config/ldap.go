@@ -86,15 +86,7 @@ func login(key, flag, purpose string, to *ldap.Login) []Setting {
 
 // bounded parses an LDAP timeout in milliseconds, and replaces "infinity" with ldapTimeoutMax.
 func bounded(to *time.Duration) *value[time.Duration] {
-	v := duration(to, time.Millisecond)
-	parse := v.parse
-	v.parse = func(s string) (time.Duration, error) {
-		if s == infinity {
-			return ldapTimeoutMax, nil
-		}
-		return parse(s)
-	}
-	return v
+	return duration(to, time.Millisecond).withWord(infinity, ldapTimeoutMax)
 }
 
 // orNothing parses a string, and treats "none" as empty.

@@ -143,13 +143,5 @@ func portAndIP(usual string) func([]conf.Setting) string {
 
 // addressOrNone parses the address of a listener that can be disabled.
 func addressOrNone(to *string) *value[string] {
-	v := address(to)
-	parse := v.parse
-	v.parse = func(s string) (string, error) {
-		if s == "none" {
-			return "", nil
-		}
-		return parse(s)
-	}
-	return v
+	return address(to).withWord("none", "")
 }

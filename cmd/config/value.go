@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -32,6 +33,28 @@ func (v *value[T]) Set(text string) error {
 
 func (v *value[T]) String() string { return v.text }
 func (v *value[T]) Type() string   { return v.kind }
+
+// withWord makes v accept a word, which is stored as the given value.
+func (v *value[T]) withWord(word string, is T) *value[T] {
+	parse := v.parse
+	v.parse = func(s string) (T, error) {
+		if s == word {
+			return is, nil
+		}
+		return parse(s)
+	}
+	return v
+}
+
+// converted makes v pass each parsed result through convert.
+func (v *value[T]) converted(convert func(T) T) *value[T] {
+	parse := v.parse
+	v.parse = func(s string) (T, error) {
+		result, err := parse(s)
+		return convert(result), err
+	}
+	return v
+}
 
 func text(to *string) *value[string] {
 	return &value[string]{to: to, kind: "text", parse: func(s string) (string, error) { return s, nil }}
@@ -77,15 +100,7 @@ func size[T integer](to *T) *value[T] {
 
 // sizeOrInfinity parses a size. The last argument is the value to store for "infinity".
 func sizeOrInfinity[T integer](to *T, unlimited T) *value[T] {
-	v := size(to)
-	parse := v.parse
-	v.parse = func(s string) (T, error) {
-		if s == infinity {
-			return unlimited, nil
-		}
-		return parse(s)
-	}
-	return v
+	return size(to).withWord(infinity, unlimited)
 }
 
 // rate parses bytes per second. 0 means no limit, and is stored as a negative value.
@@ -168,36 +183,12 @@ func parseTime(s string) (sum time.Duration, err error) {
 
 // orNever parses a duration. 0 means never, and is stored as a negative value.
 func orNever(to *time.Duration, unit time.Duration) *value[time.Duration] {
-	v := duration(to, unit)
-	parse := v.parse
-	v.parse = func(s string) (time.Duration, error) {
-		if s == infinity {
-			return -1, nil
-		}
-		d, err := parse(s)
-		if d == 0 {
-			d = -1
-		}
-		return d, err
-	}
-	return v
+	return duration(to, unit).converted(func(d time.Duration) time.Duration { return cmp.Or(d, -1) }).withWord(infinity, -1)
 }
 
 // orAny parses a limit. 0 means no limit, and is stored as a negative value. An empty string selects the default.
 func orAny(to *int) *value[int] {
-	v := number(to, -1)
-	parse := v.parse
-	v.parse = func(s string) (int, error) {
-		if s == "" {
-			return 0, nil
-		}
-		n, err := parse(s)
-		if n == 0 {
-			n = -1
-		}
-		return n, err
-	}
-	return v
+	return number(to, -1).converted(func(n int) int { return cmp.Or(n, -1) }).withWord("", 0)
 }
 
 // words parses a comma-separated list.
@@ -217,17 +208,7 @@ func split(s string) []string {
 
 // wordsOrNone parses a list of words. "none" gives an empty list, whereas an empty string selects the default list.
 func wordsOrNone(to *[]string) *value[[]string] {
-	v := words(to)
-	v.parse = func(s string) ([]string, error) {
-		switch s {
-		case "":
-			return nil, nil
-		case "none":
-			return []string{}, nil
-		}
-		return split(s), nil
-	}
-	return v
+	return words(to).withWord("none", []string{}).withWord("", nil)
 }
 
 // choice pairs an accepted word with its value.
@@ -263,13 +244,7 @@ func boolean(to *bool) *value[bool] {
 
 // negated parses a boolean and stores its negation.
 func negated(to *bool) *value[bool] {
-	v := boolean(to)
-	parse := v.parse
-	v.parse = func(s string) (bool, error) {
-		on, err := parse(s)
-		return !on, err
-	}
-	return v
+	return boolean(to).converted(func(on bool) bool { return !on })
 }
 
 func level(to *slog.Level) *value[slog.Level] {
@@ -282,16 +257,7 @@ func schedule(to *logs.Schedule) *value[logs.Schedule] {
 
 // channels parses the channel limit of a connection. 0 means the protocol's maximum.
 func channels(to *uint16) *value[uint16] {
-	v := number(to, math.MaxUint16)
-	parse := v.parse
-	v.parse = func(s string) (uint16, error) {
-		n, err := parse(s)
-		if n == 0 {
-			n = math.MaxUint16
-		}
-		return n, err
-	}
-	return v
+	return number(to, math.MaxUint16).converted(func(n uint16) uint16 { return cmp.Or(n, math.MaxUint16) })
 }
 
 // addresses parses comma-separated addresses. The last argument is the value to store for "none".
