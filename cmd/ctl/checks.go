@@ -158,10 +158,11 @@ func isCommand(name, short, banner string, is func(*control.Self) (bool, string)
 	}
 }
 
-func texts(list []alarm) []string {
+// texts returns the text of each item.
+func texts[T fmt.Stringer](list []T) []string {
 	lines := make([]string, len(list))
-	for i, a := range list {
-		lines[i] = a.String()
+	for i, item := range list {
+		lines[i] = item.String()
 	}
 	return lines
 }

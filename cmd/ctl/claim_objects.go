@@ -23,11 +23,8 @@ func claimObjectsCommand() *command {
 				return misuse("this cluster would delete objects that its original may still need. If no other cluster needs them, add --force.")
 			}
 			c.out.banner("Claiming the objects of tiered streams for this cluster ...")
-			if err := c.node.Post(c.ctx, control.Path("warren", "object-store", "claim"), nil, nil); err != nil || c.dryRun {
-				return err
-			}
-			const done = "This cluster now owns the objects."
-			return c.out.print(done, map[string]any{"result": "ok", "message": done})
+			err := c.node.Post(c.ctx, control.Path("warren", "object-store", "claim"), nil, nil)
+			return c.finished(err, "This cluster now owns the objects.")
 		},
 	}
 }

@@ -152,12 +152,7 @@ func writeReplication(b *strings.Builder, s *control.Status, health string) {
 	for _, n := range s.Nodes {
 		names[n.ID] = n.Name
 	}
-	name := func(id string) string {
-		if n := names[id]; n != "" {
-			return n
-		}
-		return cmp.Or(id, "(none)")
-	}
+	name := func(id string) string { return cmp.Or(names[id], id, "(none)") }
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "Replication\n\nCluster ID: %s\nCluster level: %d\nMeta group leader: %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n",
 		s.ClusterID, s.Level, name(s.Meta.Leader), health)

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"os"
 	"os/signal"
-	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/jsonl"
@@ -52,14 +52,11 @@ func (r *readingFlags) resolve(c *call) (reading relay.Reading, arguments wire.T
 	reading = relay.Reading{Count: r.count, Out: c.out.stdout}
 	reading.Format = func(d amqpclient.Delivery) ([]byte, error) { return r.format(d, terminal) }
 	if r.idle != "" {
-		text := r.idle
-		if _, err := strconv.ParseFloat(text, 64); err == nil {
-			text += "s"
-		}
-		reading.Idle, err = time.ParseDuration(text)
-		if err != nil || reading.Idle <= 0 {
+		var idle secondsOrDuration
+		if err := idle.Set(r.idle); err != nil || idle <= 0 {
 			return reading, nil, misuse("--idle-timeout must be a positive number of seconds, or a duration such as 500ms or 2m")
 		}
+		reading.Idle = time.Duration(idle)
 	}
 	arguments, err = jsonl.DecodeTable([]byte(r.arguments))
 	if err != nil {
@@ -194,7 +191,7 @@ func tailExchange(c *call, exchange, key string, r *readingFlags) error {
 	defer ch.Conn().Close()
 	defer surviveClosedPipe()()
 	tail := relay.Tail{
-		Reading: reading, Exchange: amqpExchange(exchange), Filter: filter,
+		Reading: reading, Exchange: spec.ExchangeName(exchange), Filter: filter,
 		Started: func() {
 			c.out.note("Showing messages that clients publish to exchange '%s' in vhost '%s', but not dead-lettered or forwarded messages ...", exchange, c.vhost)
 		},

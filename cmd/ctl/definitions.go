@@ -161,10 +161,8 @@ func reportImport(c *call, response []byte, err error) error {
 }
 
 // noteLines formats one list of notes from an import report. If the node sent fewer than count notes, it adds a line for the rest.
-func noteLines(notes []defs.ImportNote, count int) (lines []string) {
-	for _, note := range notes {
-		lines = append(lines, note.String())
-	}
+func noteLines(notes []defs.ImportNote, count int) []string {
+	lines := texts(notes)
 	if count > len(notes) {
 		lines = append(lines, fmt.Sprintf("%d more (not listed)", count-len(notes)))
 	}

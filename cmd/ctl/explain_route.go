@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -108,9 +109,7 @@ func (o *routeOptions) takeArguments(c *call, args []string) error {
 	if len(args) > 0 {
 		return misuse("give the exchange and the routing key either as arguments or as options, not both")
 	}
-	if o.exchange == "" {
-		o.exchange = "amq.default"
-	}
+	o.exchange = cmp.Or(o.exchange, "amq.default")
 	return nil
 }
 

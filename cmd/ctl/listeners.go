@@ -32,11 +32,7 @@ func listenerCommands() []*command {
 					}
 					return c.out.rows(columns("node protocol interface port purpose"), rows)
 				}
-				lines := []string{}
-				for _, l := range list {
-					lines = append(lines, l.String())
-				}
-				return c.out.print(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, "listeners": described(list)})
+				return c.out.print(strings.Join(texts(list), "\n"), map[string]any{"result": "ok", "node": name, "listeners": described(list)})
 			},
 		},
 		{

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -121,10 +122,7 @@ func shares(parts map[string]uint64, total uint64) []share {
 		list = append(list, s)
 	}
 	slices.SortFunc(list, func(a, b share) int {
-		if a.bytes != b.bytes {
-			return int(min(max(int64(b.bytes)-int64(a.bytes), -1), 1))
-		}
-		return strings.Compare(a.name, b.name)
+		return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name))
 	})
 	return list
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/jsonl"
@@ -322,6 +323,6 @@ func (s publishSource) complete(m jsonl.Message, line int) (in relay.Input, err 
 	if s.dropUserID {
 		m.Properties, err = relay.WithoutUserID(m.Properties)
 	}
-	message := amqpclient.Message{Exchange: amqpExchange(*m.Exchange), RoutingKey: *key, Properties: m.Properties, Body: m.Body}
+	message := amqpclient.Message{Exchange: spec.ExchangeName(*m.Exchange), RoutingKey: *key, Properties: m.Properties, Body: m.Body}
 	return relay.Input{Message: message, Line: line}, err
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -190,9 +191,7 @@ func (d *declared) body(more map[string]any) (map[string]any, error) {
 	for name, value := range given {
 		arguments[name] = value
 	}
-	for name, value := range more {
-		arguments[name] = value
-	}
+	maps.Copy(arguments, more)
 	return map[string]any{"durable": !d.transient, "auto_delete": d.autoDelete, "arguments": arguments}, nil
 }
 

@@ -78,8 +78,7 @@ func packQueues(c *call, request map[string]any) error {
 	case err != nil:
 		return err
 	case !c.dryRun:
-		const text = "The queues are packed. Streams, queues with deduplication and busy or incomplete groups were left as they are."
-		return c.out.print(text, map[string]string{"result": "ok", "message": text})
+		return c.out.result("The queues are packed. Streams, queues with deduplication and busy or incomplete groups were left as they are.")
 	}
 	c.out.banner("Dry run: packing would move %d of the queues.", report.Count)
 	var rows []row

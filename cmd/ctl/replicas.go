@@ -260,39 +260,38 @@ func replicatedQueues(c *call, m matching) ([]placed, error) {
 // Moving replicas and leaders takes time. On a terminal, a command shows a progress bar and waits for the move to finish. In a script, the
 // command returns immediately, like RabbitMQ's tools.
 
-// awaitGroups shows a progress bar until settled reports that all groups are done. Without a terminal, or in a dry run, it does not wait.
-func awaitGroups(c *call, what string, settled func() (done, all int, err error)) error {
+// awaitReplicas shows a progress bar until every group has its replicas on the planned nodes. Without a terminal, or in a dry run, it does
+// not wait.
+func awaitReplicas(c *call) error {
 	if !isTerminal(c.out.stderr) || c.dryRun {
 		return nil
 	}
-	before, all, err := settled()
+	before, all, err := settledGroups(c)
 	if err != nil {
 		return err
 	}
-	ended := c.out.showProgress(what, func() (int, error) {
-		done, _, err := settled()
+	ended := c.out.showProgress("moving replicas", func() (int, error) {
+		done, _, err := settledGroups(c)
 		return done, err
 	}, all-before)
 	defer ended()
 	return c.until(func() (bool, error) {
-		done, all, err := settled()
+		done, all, err := settledGroups(c)
 		return done == all, err
 	})
 }
 
-// awaitReplicas waits until every group has its replicas on the planned nodes. It waits only on a terminal.
-func awaitReplicas(c *call) error {
-	return awaitGroups(c, "moving replicas", func() (done, all int, err error) {
-		s, err := c.node.ownStatus()
-		if err != nil || s == nil {
-			return 0, 0, err
+// settledGroups counts the groups that have their replicas on the planned nodes.
+func settledGroups(c *call) (done, all int, err error) {
+	s, err := c.node.ownStatus()
+	if err != nil || s == nil {
+		return 0, 0, err
+	}
+	for _, g := range s.Groups {
+		have, want := slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target))
+		if slices.Equal(have, want) {
+			done++
 		}
-		for _, g := range s.Groups {
-			have, want := slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target))
-			if slices.Equal(have, want) {
-				done++
-			}
-		}
-		return done, len(s.Groups), nil
-	})
+	}
+	return done, len(s.Groups), nil
 }

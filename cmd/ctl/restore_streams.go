@@ -214,13 +214,7 @@ func (o *streamOutcome) text(dryRun bool) string {
 	if !o.Restored {
 		text = fmt.Sprintf("Cannot restore %s: %s.", name, o.Error)
 	}
-	var details []string
-	for _, gap := range o.Gaps {
-		details = append(details, gap.String())
-	}
-	for _, jump := range o.Jumps {
-		details = append(details, jump.String())
-	}
+	details := append(texts(o.Gaps), texts(o.Jumps)...)
 	for _, key := range o.Superseded {
 		details = append(details, key+" is ignored, because a newer object has some of its offsets")
 	}

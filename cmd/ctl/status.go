@@ -132,11 +132,7 @@ func (s *nodeStatus) text(unit string) string {
 	fmt.Fprintf(&b, "\nFile Descriptors\n\nTotal: %d, limit: %d\n", n.FDUsed, n.FDTotal)
 	fmt.Fprintf(&b, "\nFree Disk Space\n\nLow free disk space watermark: %s\nFree disk space: %s\n", in(n.DiskFreeLimit, unit), in(n.DiskFree, unit))
 	fmt.Fprintf(&b, "\nTotals\n\nConnection count: %d\nQueue count: %d\nVirtual host count: %d\n", s.Totals.Connections, s.Totals.Queues, s.vhosts)
-	var lines []string
-	for _, l := range s.own() {
-		lines = append(lines, l.String())
-	}
-	fmt.Fprintf(&b, "\nListeners\n\n%s\n", orNone(lines))
+	fmt.Fprintf(&b, "\nListeners\n\n%s\n", orNone(texts(s.own())))
 	return b.String()
 }
 

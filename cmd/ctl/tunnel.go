@@ -78,11 +78,3 @@ func relayFailure(c *call, err error) *failure {
 	}
 	return &failure{code: exitUnavailable, text: err.Error()}
 }
-
-// amqpExchange returns the name of an exchange in AMQP, where the default exchange has an empty name.
-func amqpExchange(name string) string {
-	if name == "amq.default" {
-		return ""
-	}
-	return name
-}
