@@ -40,14 +40,10 @@ func (s *queueAPI) explain(w http.ResponseWriter, _ *http.Request, p api.Params)
 	hasStore := s.health().Report.ObjectStore != nil
 	s.defs.View(func(t *topology.Topology) {
 		if q := t.Queue(p["vhost"], p["queue"]); q != nil && !topology.IsReplyQueue(q.Name) {
-			j := explainQueue(t, q, hasStore)
-			found = &j
+			found = new(explainQueue(t, q, hasStore))
 		}
 	})
-	if found == nil {
-		return api.ErrMissing
-	}
-	return api.Reply(w, found)
+	return api.ReplyFound(w, found, found != nil)
 }
 
 func explainQueue(t *topology.Topology, q *topology.Queue, hasStore bool) explainJSON {

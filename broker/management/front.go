@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"fmt"
 	"mime"
 	"net/http"
@@ -39,9 +40,7 @@ func (f Front) Validate() error {
 
 // Handler returns the handler for a network listener. Callers authenticate as users of the broker.
 func (s *Server) Handler(f Front) http.Handler {
-	if f.MaxAge == 0 {
-		f.MaxAge = 30 * time.Minute
-	}
+	f.MaxAge = cmp.Or(f.MaxAge, 30*time.Minute)
 	compressed, page := gzipped.Handler(s), s.login.withLoginFiles(f.Page)
 	ours := http.NewCrossOriginProtection() // prevents CSRF: browsers send cached credentials with requests from any page
 	for _, origin := range f.Origins {

@@ -228,10 +228,7 @@ func (s *healthAPI) protocolListener(w http.ResponseWriter, _ *http.Request, p a
 	active = slices.Compact(active)
 	missing := []string{}
 	for name := range strings.SplitSeq(strings.ToLower(p["protocols"]), ",") {
-		if known, ok := protocolNames[name]; ok {
-			name = known
-		}
-		name = ListenerProtocol(name)
+		name = ListenerProtocol(cmp.Or(protocolNames[name], name))
 		if !slices.Contains(active, name) && !slices.Contains(missing, name) {
 			missing = append(missing, name)
 		}

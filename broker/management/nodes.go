@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -214,9 +215,7 @@ func (s *nodeAPI) localNode(ctx context.Context, r *stats.Ranges) Node {
 	machine := s.observer.Machine(ctx, now, r)
 	churn := churnOf(ctx, s.observer, r)
 	n.More = statsOf(observe.NodeSchema, &machine, r, stats.NodeStats)
-	for name, value := range statsOf(stats.ChurnSchema, &churn, r, stats.Lengths) {
-		n.More[name] = value
-	}
+	maps.Copy(n.More, statsOf(stats.ChurnSchema, &churn, r, stats.Lengths))
 	return n
 }
 

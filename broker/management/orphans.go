@@ -48,8 +48,7 @@ func (s *orphanAPI) recover(w http.ResponseWriter, r *http.Request, p api.Params
 		return err
 	}
 	s.audit.Record(r, "queue.recover", "vhost", q.VHost, "queue", q.Name, "id", text, "messages", o.Messages)
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return api.Done(w, false)
 }
 
 // find asks the leaders for an orphan. Its messages must stay in their virtual host.

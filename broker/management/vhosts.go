@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -138,10 +139,7 @@ type vhostMetadata struct {
 }
 
 func (s *vhostAPI) showVHost(v *topology.VHost) vhostJSON {
-	m := vhostMetadata{v.Description, append([]string{}, v.Tags...), v.DefaultQueueType}
-	if m.DefaultQueueType == "" {
-		m.DefaultQueueType = "classic"
-	}
+	m := vhostMetadata{v.Description, append([]string{}, v.Tags...), cmp.Or(v.DefaultQueueType, "classic")}
 	return vhostJSON{
 		Name: v.Name, Description: m.Description, Tags: m.Tags, DefaultQueueType: m.DefaultQueueType,
 		Metadata: m, Protected: v.Protected, Tracing: s.traces(v.Name),

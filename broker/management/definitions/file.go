@@ -137,9 +137,7 @@ func asObject(v any) any {
 	for _, element := range list {
 		switch element := element.(type) {
 		case map[string]any:
-			for key, value := range element {
-				object[key] = value
-			}
+			maps.Copy(object, element)
 		case []any:
 			if len(element) != 2 {
 				return v

@@ -77,10 +77,7 @@ func (i *importer) global(ctx context.Context, e entry) error {
 	if list, _ := value.([]any); i.file.fromCtl && len(list) > 0 && !slices.ContainsFunc(list, func(v any) bool { return spec.ObjectOf(v) != nil }) {
 		value = asObject(value) // rabbitmqctl exports an object as a list of pairs
 	}
-	if err := i.change(ctx, topology.SetParameter{Parameter: topology.Parameter{Name: name[0], Value: value}}); err != nil {
-		return err
-	}
-	return nil
+	return i.change(ctx, topology.SetParameter{Parameter: topology.Parameter{Name: name[0], Value: value}})
 }
 
 func (i *importer) hasParameter(vhost, component, name string) (known bool) {

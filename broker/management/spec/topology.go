@@ -131,11 +131,7 @@ func hasNull(v any) bool {
 	case nil:
 		return true
 	case []any:
-		for _, e := range v {
-			if hasNull(e) {
-				return true
-			}
-		}
+		return slices.ContainsFunc(v, hasNull)
 	case map[string]any:
 		for _, e := range v {
 			if hasNull(e) {

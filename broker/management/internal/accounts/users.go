@@ -2,6 +2,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -67,11 +68,8 @@ type UserJSON struct {
 func (s *Users) user(u auth.User) UserJSON {
 	j := UserJSON{
 		Name: u.Name, PasswordHash: base64.StdEncoding.EncodeToString(u.PasswordHash),
-		HashingAlgorithm: u.HashingAlgorithm, Tags: append([]string{}, u.Tags...),
+		HashingAlgorithm: cmp.Or(u.HashingAlgorithm, auth.SHA256), Tags: append([]string{}, u.Tags...),
 		Limits: s.Access.UserLimits(u.Name),
-	}
-	if j.HashingAlgorithm == "" {
-		j.HashingAlgorithm = auth.SHA256
 	}
 	if j.Limits == nil {
 		j.Limits = map[string]int64{}

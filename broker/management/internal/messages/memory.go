@@ -3,7 +3,6 @@ package messages
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -190,8 +189,6 @@ func (r *escapingReader) Read(p []byte) (int, error) {
 
 func encodeJSON(value any) ([]byte, error) {
 	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	err := e.Encode(value)
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+	err := api.AppendJSON(&b, value)
+	return b.Bytes(), err
 }

@@ -70,10 +70,7 @@ type PolicyJSON struct {
 
 // ShowPolicy returns a policy's API representation, with defaults filled in.
 func ShowPolicy(vhost string, p *policy.Policy) PolicyJSON {
-	j := PolicyJSON{vhost, p.Name, p.Pattern, p.ApplyTo, p.Definition, p.Priority}
-	if j.ApplyTo == "" {
-		j.ApplyTo = policy.All
-	}
+	j := PolicyJSON{vhost, p.Name, p.Pattern, cmp.Or(p.ApplyTo, policy.All), p.Definition, p.Priority}
 	if j.Definition == nil {
 		j.Definition = map[string]any{}
 	}
