@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -74,7 +75,9 @@ func (p moveRepair) resume(ctx context.Context, m moveState) error {
 			return err
 		}
 	}
-	if m.lacksCopy() {
+	var recovered int64
+	p.r.log.Locked(func(s *queue.State) { recovered = s.Lineage().RecoveredAt() })
+	if m.lacksCopy() && lineage.Floor(recovered) <= m.arrival { // a forced recovery after the move has announced the loss itself
 		p.report(m.id, "queue_arrived_without_copy",
 			fmt.Sprintf("the queue has moved to queue group %d, which has no complete copy of it; the queue continues with the messages that this group has", m.home),
 			"the queue's other messages, unless another queue group still has them and forwards them")

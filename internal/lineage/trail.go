@@ -3,6 +3,7 @@ package lineage
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/warrenmq/warren/internal/varint"
 )
@@ -13,6 +14,15 @@ const RecoveryEpochShift = 32
 func (p Point) recoveryEpoch() uint64 { return p.Term >> RecoveryEpochShift }
 
 func (p Point) sameTerm(other Point) bool { return p.Term == other.Term && p.Began == other.Began }
+
+// RecoveredAt returns when the latest forced recovery's first term began, or 0 if there was none.
+func (h *History) RecoveredAt() int64 {
+	epoch := h.Last().recoveryEpoch()
+	if epoch == 0 {
+		return 0
+	}
+	return h.terms[slices.IndexFunc(h.terms, func(p Point) bool { return p.recoveryEpoch() == epoch })].Began
+}
 
 // Honors reports whether the numbers that a queue had issued at p still mean the same, if the queue has been in this log since the given
 // index. That is so if the log has p. It is also so if a forced recovery has lost p before any other leader could issue numbers, because the

@@ -138,3 +138,24 @@ func TestAForcedRecoveryExplainsNoLaterLoss(t *testing.T) {
 		expectReports(2)
 	})
 }
+
+// The recovery has announced the loss, so the queue's missing copy is no sign of a revert.
+func TestAForcedRecoveryExplainsTheMissingCopyOfAMovedQueue(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		holder := c.Machines[2]
+		fillForMove(c, "q")
+		moveByRequest(t, c, "q", `{"node":"n3","replicas":1}`)
+		holder.Stop()
+		holder.Wipe()
+		holder.Start()
+		awaitReadiness(t, holder)
+		forceRecoveryOf(t, holder, "q")
+		p := c.Publisher("after", holder)
+		p.PublishTo("q", "new")
+		p.AwaitConfirms(time.Minute)
+		time.Sleep(10 * time.Second)
+		if report := holder.request(http.MethodGet, "/api/warren/stuck", "").Body.String(); strings.Contains(report, "queue_arrived_without_copy") {
+			t.Errorf("doctor reports a revert: %s", report)
+		}
+	})
+}
