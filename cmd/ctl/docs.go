@@ -45,7 +45,7 @@ A command refuses input that could make it act on something that you did not mea
 ## Dry runs
 
 With ´--dry-run´, a command changes nothing, and prints the requests that would change something to standard error. The node makes the checks of the real command,
-so the dry run fails if the command would. Each check that is left out gets a line that starts with ´Dry run: not checked:´, for example whether a queue is full.
+and the dry run fails if one of them fails. Each check that is left out gets a line that starts with ´Dry run: not checked:´, for example whether a queue is full.
 No dry run checks whether a new object fits the memory budget. Nodes of release 0.4.0 and earlier leave out most checks. ´migrate´ lists the definitions and messages that it cannot move, but its dry run still succeeds.
 
 Commands that delete, purge, move or reschedule messages, delete a queue or virtual host, or close many connections also count what they
