@@ -130,3 +130,23 @@ func TestAMoveRestartsRetryDelays(t *testing.T) {
 		want(t, "after the delay", o.take(), "1:1*")
 	})
 }
+
+// After a revert, a group can drop an idle queue that its leader has never served. The queue then arrives with later messages.
+func TestAQueueThatLeftUnservedArrivesWithItsMark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, queue.Settings{})
+		r.commit(queue.Mark{Queue: q1, Seq: 100})
+		r.changeLeader(nil)
+		synctest.Wait()
+		r.commit(queue.Relocate{Queue: q1, Number: 1, Step: queue.Leave})
+		r.commit(queue.Relocate{Queue: q1, Number: 2, Step: queue.Arrive}, queue.Relocate{Queue: q1, Number: 2, Step: queue.Serve})
+		r.commit(queue.Configure{Queue: q1, Settings: queue.Settings{VHost: "/", Name: "q1"}})
+		var copied queue.Builder
+		copied.Add([]queue.ID{q1}, new(plain("1")))
+		r.log.Propose(copied.Seal(r.session, 1), func(_ []queue.Result, err error) { must(t, err) })
+		r.commit(queue.Mark{Queue: q1, Seq: 1}, queue.Relocate{Queue: q1, Number: 3, Step: queue.Hold}, queue.Relocate{Queue: q1, Number: 3, Step: queue.Arrive})
+		time.Sleep(time.Second)
+		_, o := r.connect("a", subscription(1, consumer(1)))
+		want(t, "a message that the source has delivered", o.take(), "1:subscribed <nil>", "1:1*")
+	})
+}

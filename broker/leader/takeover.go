@@ -69,6 +69,8 @@ func (e *Engine) limitTakeover() {
 // if that engine's mark covers them, because it never saw them.
 func (e *Engine) noteInherited(s *queue.State, sq *queue.Queue) {
 	id := sq.ID()
+	delete(e.lastAtStart, id) // the queue may have been here before, and left without being served
+	delete(e.excess, id)
 	if last := sq.NextSeq() - 1; sq.Mark() > last {
 		e.lastAtStart[id] = last
 	}
