@@ -44,7 +44,8 @@ type cursor struct {
 	// Set by open.
 	subscription
 	noAck   bool
-	checked bool // whether receiveFirst has been called; only Receive uses this field
+	checked bool       // whether receiveFirst has been called; only Receive uses this field
+	recent  [64]uint64 // the content of the last messages without an append time, indexed by mark.passed
 
 	mu      sync.Mutex
 	head    mark             // position after the last delivery
@@ -143,12 +144,19 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 		c.head.passed++
 		if after, ok := locate(&messages[i]); ok {
 			after.Source, after.Stream, after.Protocol, after.Seen = c.head.Source, c.origin.Stream, c.protocol, seen
+			after.Distinct = after.Appended == 0 && c.isDistinct(after)
 			c.head.position = after
 		} else if !c.isStream {
 			c.head.position = position{Source: c.head.Source, State: inQueue}
 		}
 	}
 	return messages, err
+}
+
+// isDistinct adds the head's message to the recent ones, and reports whether the next message differs from them all.
+func (c *cursor) isDistinct(m position) bool {
+	c.recent[c.head.passed%int64(len(c.recent))] = c.head.content()
+	return c.head.Digest != 0 && !slices.Contains(c.recent[:], m.content())
 }
 
 // receiveFirst receives the first messages after subscribing, and checks that the stream continues at the saved position.

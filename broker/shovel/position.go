@@ -20,8 +20,10 @@ const (
 	streamOffset = "x-stream-offset"
 	// sinceMargin widens a request such as "the last 30s" of a stream, so that no messages are missed while the request is in transit.
 	sinceMargin = 5 * time.Second
-	// seenMargin allows for clock skew when position.Seen is compared with the times of a source's messages.
-	seenMargin = 2 * time.Second
+	// These margins allow for clock skew when position.Seen is compared with the times of a source's messages. The narrow one applies if
+	// the time is the only evidence of a revert, because the stream repeats its messages.
+	narrowMargin = 2 * time.Second
+	wideMargin   = 30 * time.Second
 )
 
 // The values of position.State. They are persisted in checkpoints.
@@ -48,6 +50,8 @@ type position struct {
 	// Seen is a time by which the stream had all messages before Next, in Unix milliseconds of the shovel's cluster time; 0: unknown.
 	// It is the inexact substitute for Appended.
 	Seen int64 `json:"seen,omitempty"`
+	// Distinct is set if the message before Next differs from the recent ones, so that its digest is unlikely to match after a revert.
+	Distinct bool `json:"distinct,omitempty"`
 }
 
 // rewound returns a position at the start of the source stream, without the saved stream identity.
@@ -56,6 +60,9 @@ func (p position) rewound() position { return position{Source: p.Source, State: 
 // rereads reports whether the last forwarded message must be read again. A stream's identity does not replace that check, because a source
 // that starts from an earlier copy of its disks keeps its identity, and uses its offsets again.
 func (p position) rereads() bool { return p.Digest != 0 }
+
+// content combines the digests of the message before the position.
+func (p position) content() uint64 { return p.Digest ^ p.Properties<<32 }
 
 // matches reports whether two positions follow the same message, as far as both know it.
 func (p position) matches(m position) bool {

@@ -77,7 +77,11 @@ func (c *cursor) readLast(ctx context.Context, reported bool) (last position, re
 // last read. Clock skew can cause the same result as a revert, so the cursor goes back only to shortly before that read.
 func (c *cursor) probeTimes(ctx context.Context, reported bool) error {
 	at := c.head.position
-	start := at.afterSeen(c.now(), seenMargin)
+	margin := narrowMargin
+	if at.Distinct {
+		margin = wideMargin
+	}
+	start := at.afterSeen(c.now(), margin)
 	if at.Seen == 0 || start == "next" { // the stream has reached the position, so its next message cannot be below it
 		return nil
 	}
@@ -85,7 +89,7 @@ func (c *cursor) probeTimes(ctx context.Context, reported bool) error {
 	if err != nil || !found || offset >= at.Next {
 		return err
 	}
-	if offset, _, err = c.resolve(ctx, at.afterSeen(c.now(), -seenMargin), reported); err != nil {
+	if offset, _, err = c.resolve(ctx, at.afterSeen(c.now(), -margin), reported); err != nil {
 		return err
 	}
 	return c.rewind(min(offset, at.Next-1))

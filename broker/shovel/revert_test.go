@@ -207,6 +207,29 @@ func TestClockSkewRepeatsAtMostTheLastMessagesOfASourceWithoutAppendTimes(t *tes
 	}
 }
 
+// The skew is either that of the stream's writer, or that of the cluster that has saved the checkpoint, as after a switchover.
+func TestClockSkewRepeatsNothingOfAStreamWhoseMessagesDiffer(t *testing.T) {
+	for _, c := range []struct {
+		letters       string
+		writer, saver time.Duration
+		want          string
+	}{{"abc", 20 * time.Second, 0, "d"}, {"abc", 0, -20 * time.Second, "d"}, {"cbc", 20 * time.Second, 0, "cbcd"}} {
+		for _, s := range []revertingSource{{silent: true}, {old: true}} {
+			synctest.Test(t, func(t *testing.T) {
+				s.at, s.skew = position{Source: "s", State: atOffset}, c.writer
+				s.write(0, c.letters)
+				s.forward(t)
+				s.at.Seen += c.saver.Milliseconds()
+				time.Sleep(time.Hour)
+				s.write(3, "d")
+				if got := s.forward(t); got != c.want || (s.reports == 0) != (c.want == "d") {
+					t.Errorf("%+v: forwarded %q with %d reports", c, got, s.reports)
+				}
+			})
+		}
+	}
+}
+
 func TestAShovelLearnsTheAppendTimeFromAnUpgradedSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := revertingSource{old: true, at: position{Source: "s", State: atOffset}}
