@@ -25,20 +25,16 @@ func (h *History) RecoveredAt() int64 {
 }
 
 // Honors reports whether the numbers that a queue had issued at p still mean the same, if the queue has been in this log since the given
-// index. That is so if the log has p. It is also so if a forced recovery has lost p before any other leader could issue numbers, because the
-// recovery skips them.
+// index. That is so if the log has p. It is also so if a forced recovery has lost all entries, or only the end of p's term, because the
+// recovery skips the lost numbers. A source that ends in an earlier term may have committed entries that p's leader had replaced.
 func (h *History) Honors(p Point, since uint64) bool {
 	if h.Contains(p) {
 		return p.Index >= since
 	}
 	var before Point
 	for _, t := range h.terms {
-		switch {
-		case t.recoveryEpoch() > p.recoveryEpoch():
-			return before.Index >= since && (before != Point{} || len(h.terms) < maxTerms)
-		case t.sameTerm(p):
-		case t.Term >= p.Term, t.recoveryEpoch() < p.recoveryEpoch() && t.Began > p.Began: // this leader has worked without p
-			return false
+		if t.recoveryEpoch() > p.recoveryEpoch() {
+			return before.Index >= since && (before.sameTerm(p) || (before == Point{} && len(h.terms) < maxTerms))
 		}
 		before = t
 	}

@@ -20,7 +20,7 @@ func TestHonors(t *testing.T) {
 		{"the queue has arrived later", []Point{{5, 50, 100}, {6, 60, 200}}, 101, false, false},
 		{"a revert", []Point{{5, 50, 90}, {900, 90, 200}}, 0, false, false},
 		{"a recovery has lost the entry", []Point{{5, 50, 90}, {recovery, 90, 200}}, 0, true, true},
-		{"a recovery has lost the term", []Point{{4, 40, 80}, {recovery, 90, 200}}, 0, true, false},
+		{"a recovery has committed entries that the term may have replaced", []Point{{4, 40, 80}, {recovery, 90, 200}}, 0, false, false},
 		{"a recovery has lost everything", []Point{{recovery, 90, 200}}, 0, true, false},
 		{"a recovery, and the queue has arrived later", []Point{{5, 50, 90}, {recovery, 90, 200}}, 95, false, false},
 		{"a revert, then a recovery", []Point{{5, 50, 90}, {900, 90, 200}, {recovery, 99, 300}}, 0, false, false},
