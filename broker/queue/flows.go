@@ -46,6 +46,9 @@ const (
 // MaxFlows limits the number of flows per session.
 const MaxFlows = flow.MaxFlows
 
+// FlowMayBeFinished is set in the value of a FlowDigest if the client may have finished the flow in a history that the group has lost.
+const FlowMayBeFinished = flow.MayBeFinished
+
 // ChangeFlows applies changes in order. Result.Flows has one result for each change.
 type ChangeFlows struct {
 	Epoch   uint64      // the group's recovery epoch, set by the leader

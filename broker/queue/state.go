@@ -139,6 +139,9 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 		}
 		return answers, s.touched
 	}
+	if s.level >= level.Seventh && len(e.Commands) > 0 && s.lineage.SkipsTo(e.Term) {
+		s.flows.MarkPossibleRevert()
+	}
 	presettles := s.presettlesOf(e)
 	for i, c := range e.Commands {
 		if s.freeze.Frozen && !mirrored {

@@ -47,6 +47,10 @@ func (h *History) Last() Point {
 	return h.terms[len(h.terms)-1]
 }
 
+// SkipsTo reports whether the term of the next entry may have been taken from the clock, as it is after every revert. An election that
+// fails twice looks the same.
+func (h *History) SkipsTo(term uint64) bool { return term > h.Last().Term+2 }
+
 // Contains reports whether the entry is part of this history.
 func (h *History) Contains(p Point) bool {
 	for _, t := range slices.Backward(h.terms) {

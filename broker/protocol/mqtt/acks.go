@@ -93,7 +93,7 @@ func (a *acks) expect(qos uint8, id uint16, dup bool, sum digest.Sum) (r receipt
 		e, known := a.unreleased[id]
 		// A restore, a forced recovery or a disk that goes back in time can revive a completed QoS 2 handshake. The client may since have
 		// reused its packet ID for a new message. Some clients resend without DUP, but all resend before they send anything new.
-		isNew := !dup && (a.resumed || mqttstate.IsRestored(e.number) || e.number < a.staleBelow)
+		isNew := !dup && (a.resumed || mqttstate.IsRestored(e.number) || e.number < a.staleBelow || e.sum.MayBeFinished())
 		if !e.current && (isNew || e.sum.Differs(sum)) {
 			known = false
 		}

@@ -24,6 +24,7 @@ type memoryFlows struct {
 	mu      sync.Mutex
 	state   *queue.State
 	epoch   uint64
+	term    uint64
 	changes int
 	latency time.Duration // delays the responses
 	err     error         // error to return after applying a change
@@ -58,7 +59,7 @@ func (f *memoryFlows) Submit(_ uint64, c queue.FlowChange, done func(queue.FlowR
 	f.locked(func() {
 		f.changes++
 		commands := []queue.Command{queue.Configure{Queue: max(c.Queue, 1)}, queue.ChangeFlows{Epoch: f.epoch, Changes: queue.FlowChanges{c}}}
-		answers, _ := f.state.Apply(queue.Entry{Commands: commands})
+		answers, _ := f.state.Apply(queue.Entry{Term: f.term, Commands: commands})
 		result, err := answers[1].Flows[0], f.err
 		if f.latency == 0 {
 			done(result, err)
@@ -344,6 +345,38 @@ func TestARevivedHandshakeMatchesOnlyItsOwnMessage(t *testing.T) {
 			c.send(mc.Ack(packet.PUBREL, 1)).expect("PUBCOMP #1")
 			if left := must(flows.Unfinished(t.Context(), 1)); len(left) > 0 {
 				t.Errorf("the record still has %v", left)
+			}
+		})
+	}
+}
+
+// A new process of a client starts with the same packet ID, and often sends the same reading.
+func TestOnlyDUPMatchesAHandshakeFromBeforeAPossibleRevert(t *testing.T) {
+	const nextTerm, skippedTerm = 1, 1000
+	for _, test := range []struct {
+		term       uint64
+		dup, isNew bool
+	}{{nextTerm, false, false}, {skippedTerm, true, false}, {skippedTerm, false, true}} {
+		run(t, func(t *testing.T, r *rig) {
+			flows := r.withFlows(level.Seventh)
+			var numbers []uint64
+			r.bindQueue("t")
+			r.OnPublish = func(_ context.Context, m *queue.Message) error {
+				numbers = append(numbers, m.Stamp.Number)
+				return nil
+			}
+			c := r.connect(v5, mc.Persistent("c"))
+			next := mc.Publish(1, "t", "on", 2)
+			c.send(next).expect("PUBREC #1")
+			next.Dup = test.dup
+			for range 2 {
+				c.drop()
+				flows.locked(func() { flows.state, flows.term = must(queue.RestoreState(flows.state.AppendSnapshot(nil))), test.term })
+				c = r.open(v5, mc.Persistent("c"), "CONNACK present")
+				c.send(next).expect("PUBREC #1")
+			}
+			if len(numbers) != 3 || (numbers[1] > numbers[0]) != test.isNew || numbers[2] != numbers[1] {
+				t.Errorf("%+v: the messages have the numbers %v", test, numbers)
 			}
 		})
 	}

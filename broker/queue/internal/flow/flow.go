@@ -28,6 +28,9 @@ const (
 	Digest                   // Value is the digest of the Inbound message with the same ID, and is removed with it; needs level 7
 )
 
+// MayBeFinished is set in the Value of a Digest flow if the group may have gone back in time since the Inbound flow began.
+const MayBeFinished = 1 << 33
+
 // FlowKey identifies a flow within a session.
 type FlowKey struct {
 	Kind  Kind

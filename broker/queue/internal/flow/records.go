@@ -91,6 +91,19 @@ func (t *Records) Apply(c *Change, epoch uint64, marksStale bool) Result {
 	return Result{Status: Applied, Record: new(r.export())}
 }
 
+// MarkPossibleRevert sets MayBeFinished for all inbound flows.
+func (t *Records) MarkPossibleRevert() {
+	for r := range t.from(ident.ProducerID{}) {
+		t.bytes -= r.memory()
+		for key := range r.flows {
+			if key.Kind == Inbound {
+				r.flows[FlowKey{Kind: Digest, ID: key.ID}] |= MayBeFinished
+			}
+		}
+		t.bytes += r.memory()
+	}
+}
+
 // update applies an Update only if it is the next in sequence. Otherwise a delayed duplicate could revive a finished flow.
 func (r *record) update(c *Change) Status {
 	switch {

@@ -19,7 +19,13 @@ func Of(topic string, payload []byte) Sum {
 }
 
 // Differs reports whether both digests are known and belong to different messages.
-func (s Sum) Differs(other Sum) bool { return s != 0 && other != 0 && s != other }
+func (s Sum) Differs(other Sum) bool {
+	s &^= queue.FlowMayBeFinished
+	return s != 0 && other != 0 && s != other
+}
+
+// MayBeFinished reports whether a stored handshake is older than a possible revert of its queue group.
+func (s Sum) MayBeFinished() bool { return s&queue.FlowMayBeFinished != 0 }
 
 // Steps has the digests of the flows in a change, in the order of mqttstate.Update's Receive and Release.
 type Steps struct{ Received, Released []Sum }
