@@ -45,7 +45,7 @@ type cursor struct {
 	subscription
 	noAck   bool
 	checked bool       // whether receiveFirst has been called; only Receive uses this field
-	recent  [64]uint64 // the content of the last messages without an append time, indexed by mark.passed
+	recent  [64]uint64 // the content of the last messages, indexed by mark.passed
 
 	mu      sync.Mutex
 	head    mark             // position after the last delivery
@@ -144,7 +144,7 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 		c.head.passed++
 		if after, ok := locate(&messages[i]); ok {
 			after.Source, after.Stream, after.Protocol, after.Seen = c.head.Source, c.origin.Stream, c.protocol, seen
-			after.Distinct = after.Appended == 0 && c.isDistinct(after)
+			after.Recurring = c.noteRecurrence(after)
 			c.head.position = after
 		} else if !c.isStream {
 			c.head.position = position{Source: c.head.Source, State: inQueue}
@@ -153,10 +153,12 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 	return messages, err
 }
 
-// isDistinct adds the head's message to the recent ones, and reports whether the next message differs from them all.
-func (c *cursor) isDistinct(m position) bool {
-	c.recent[c.head.passed%int64(len(c.recent))] = c.head.content()
-	return c.head.Digest != 0 && !slices.Contains(c.recent[:], m.content())
+// noteRecurrence adds the head's message to the recent ones, and returns Recurring for the position that follows. A new connection keeps
+// the saved value until it has read enough messages to compare.
+func (c *cursor) noteRecurrence(next position) bool {
+	window := int64(len(c.recent))
+	c.recent[c.head.passed%window] = c.head.content()
+	return slices.Contains(c.recent[:], next.content()) || (c.head.Recurring && c.head.passed < window)
 }
 
 // receiveFirst receives the first messages after subscribing, and checks that the stream continues at the saved position.

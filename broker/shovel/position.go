@@ -50,8 +50,8 @@ type position struct {
 	// Seen is a time by which the stream had all messages before Next, in Unix milliseconds of the shovel's cluster time; 0: unknown.
 	// It is the inexact substitute for Appended.
 	Seen int64 `json:"seen,omitempty"`
-	// Distinct is set if the message before Next differs from the recent ones, so that its digest is unlikely to match after a revert.
-	Distinct bool `json:"distinct,omitempty"`
+	// Recurring is set if recent messages were equal, so that Digest may match even after a revert.
+	Recurring bool `json:"recurring,omitempty"`
 }
 
 // rewound returns a position at the start of the source stream, without the saved stream identity.

@@ -77,9 +77,9 @@ func (c *cursor) readLast(ctx context.Context, reported bool) (last position, re
 // last read. Clock skew can cause the same result as a revert, so the cursor goes back only to shortly before that read.
 func (c *cursor) probeTimes(ctx context.Context, reported bool) error {
 	at := c.head.position
-	margin := narrowMargin
-	if at.Distinct {
-		margin = wideMargin
+	margin := wideMargin
+	if at.Recurring || at.Digest == 0 {
+		margin = narrowMargin
 	}
 	start := at.afterSeen(c.now(), margin)
 	if at.Seen == 0 || start == "next" { // the stream has reached the position, so its next message cannot be below it

@@ -230,6 +230,21 @@ func TestClockSkewRepeatsNothingOfAStreamWhoseMessagesDiffer(t *testing.T) {
 	}
 }
 
+func TestAReconnectDoesNotHideThatMessagesRecur(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := revertingSource{silent: true, at: position{Source: "s", State: atOffset}}
+		s.write(0, "aba")
+		s.forward(t)
+		s.write(3, "b")
+		s.forward(t)
+		time.Sleep(5 * time.Second)
+		s.write(2, "cb")
+		if got := s.forward(t); !strings.HasSuffix(got, "cb") || s.reports == 0 {
+			t.Errorf("forwarded %q with %d reports, want the new messages", got, s.reports)
+		}
+	})
+}
+
 func TestAShovelLearnsTheAppendTimeFromAnUpgradedSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := revertingSource{old: true, at: position{Source: "s", State: atOffset}}
