@@ -73,7 +73,7 @@ func (a *acks) restore(record *mqttstate.Session, staleBelow uint64, digests dig
 	a.nextNumber = max(a.nextNumber, record.NextNumber)
 	a.unstaged, a.staleBelow = a.nextNumber, staleBelow
 	for _, in := range record.Inbound {
-		a.setExchange(in.PacketID, exchange{number: in.Number, sum: digests.Received(in.PacketID)})
+		a.setExchange(in.PacketID, exchange{number: in.Number, sum: digests.Received(in.PacketID, a.conn.flows.storesDigests)})
 	}
 }
 
@@ -93,7 +93,7 @@ func (a *acks) expect(qos uint8, id uint16, dup bool, sum digest.Sum) (r receipt
 		e, known := a.unreleased[id]
 		// A restore, a forced recovery or a disk that goes back in time can revive a completed QoS 2 handshake. The client may since have
 		// reused its packet ID for a new message. Some clients resend without DUP, but all resend before they send anything new.
-		isNew := !dup && (a.resumed || mqttstate.IsRestored(e.number) || e.number < a.staleBelow || e.sum.MayBeFinished())
+		isNew := !dup && (a.resumed || mqttstate.IsRestored(e.number) || e.number < a.staleBelow || e.sum.MayBeFinished(id))
 		if !e.current && (isNew || e.sum.Differs(sum)) {
 			known = false
 		}

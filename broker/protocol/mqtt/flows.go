@@ -58,6 +58,7 @@ func flowError(r queue.FlowResult, err error) error {
 // For staleBelow, see mqttstate.Session.LoadFlows.
 func (w *flowWriter) resume(ctx context.Context, record *mqttstate.Session) (staleBelow uint64, err error) {
 	w.conn.server.node.Definitions.View(func(t *topology.Topology) { w.storesDigests = t.Level() >= level.Seventh })
+	w.storesDigests = w.storesDigests && w.conn.server.flowsInGroups()
 	if record.Flows.Group == 0 {
 		return 0, nil
 	}

@@ -354,11 +354,19 @@ func TestARevivedHandshakeMatchesOnlyItsOwnMessage(t *testing.T) {
 func TestOnlyDUPMatchesAHandshakeFromBeforeAPossibleRevert(t *testing.T) {
 	const nextTerm, skippedTerm = 1, 1000
 	for _, test := range []struct {
-		term       uint64
-		dup, isNew bool
-	}{{nextTerm, false, false}, {skippedTerm, true, false}, {skippedTerm, false, true}} {
+		level, term uint64
+		id          uint16
+		dup, isNew  bool
+	}{
+		{level.Seventh, nextTerm, 1, false, false},
+		{level.Seventh, skippedTerm, 1, true, false},
+		{level.Seventh, skippedTerm, 1, false, true},
+		{level.Seventh, skippedTerm, 40000, false, false},
+		{level.Third, nextTerm, 1, true, false}, // the handshake has no digest, as on a standby
+		{level.Third, nextTerm, 1, false, true},
+	} {
 		run(t, func(t *testing.T, r *rig) {
-			flows := r.withFlows(level.Seventh)
+			flows := r.withFlows(test.level)
 			var numbers []uint64
 			r.bindQueue("t")
 			r.OnPublish = func(_ context.Context, m *queue.Message) error {
@@ -366,14 +374,15 @@ func TestOnlyDUPMatchesAHandshakeFromBeforeAPossibleRevert(t *testing.T) {
 				return nil
 			}
 			c := r.connect(v5, mc.Persistent("c"))
-			next := mc.Publish(1, "t", "on", 2)
-			c.send(next).expect("PUBREC #1")
+			next := mc.Publish(test.id, "t", "on", 2)
+			c.send(next).expect(fmt.Sprint("PUBREC #", test.id))
 			next.Dup = test.dup
+			flows.meta.Level.Store(level.Seventh)
 			for range 2 {
 				c.drop()
 				flows.locked(func() { flows.state, flows.term = must(queue.RestoreState(flows.state.AppendSnapshot(nil))), test.term })
 				c = r.open(v5, mc.Persistent("c"), "CONNACK present")
-				c.send(next).expect("PUBREC #1")
+				c.send(next).expect(fmt.Sprint("PUBREC #", test.id))
 			}
 			if len(numbers) != 3 || (numbers[1] > numbers[0]) != test.isNew || numbers[2] != numbers[1] {
 				t.Errorf("%+v: the messages have the numbers %v", test, numbers)

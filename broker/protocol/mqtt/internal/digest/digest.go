@@ -18,14 +18,19 @@ func Of(topic string, payload []byte) Sum {
 	return 1<<32 | Sum(crc32.Update(crc32.ChecksumIEEE([]byte(topic)), crc32.IEEETable, payload))
 }
 
-// Differs reports whether both digests are known and belong to different messages.
+// Differs reports whether both digests are known and belong to different messages. The receiver is the stored digest.
 func (s Sum) Differs(other Sum) bool {
 	s &^= queue.FlowMayBeFinished
 	return s != 0 && other != 0 && s != other
 }
 
-// MayBeFinished reports whether a stored handshake is older than a possible revert of its queue group.
-func (s Sum) MayBeFinished() bool { return s&queue.FlowMayBeFinished != 0 }
+// MayBeFinished reports whether a client may have finished the stored handshake before a revert, and may now use its packet ID again.
+// That is likely only for a low ID, with which a client starts to count. A client that omits DUP from a resend, such as MQTT.js 4, starts at
+// a random ID, and should get no duplicate after an ordinary restart.
+func (s Sum) MayBeFinished(id uint16) bool {
+	const lowIDs = 1024
+	return s&queue.FlowMayBeFinished != 0 && id <= lowIDs
+}
 
 // Steps has the digests of the flows in a change, in the order of mqttstate.Update's Receive and Release.
 type Steps struct{ Received, Released []Sum }
@@ -59,9 +64,14 @@ func Load(r *queue.FlowRecord) (s Stored) {
 	return s
 }
 
-// Received returns the digest of the client's message with the given packet ID.
-func (s Stored) Received(id uint16) Sum {
-	return s[queue.FlowKey{Kind: queue.FlowDigest, ID: uint64(id)}]
+// Received returns the digest of the client's message with the given packet ID. If the cluster stores digests, a handshake without one has
+// come from elsewhere, such as a standby's primary, and so may be older than a revert.
+func (s Stored) Received(id uint16, storesDigests bool) Sum {
+	sum := s[queue.FlowKey{Kind: queue.FlowDigest, ID: uint64(id)}]
+	if sum == 0 && storesDigests {
+		return queue.FlowMayBeFinished
+	}
+	return sum
 }
 
 // Replaced reports whether the record has a released message with the given number, but other content. It then forgets that message.
