@@ -32,6 +32,20 @@ func TestOnlyACompleteCopyOfTheSameHoldVouchesForTheSource(t *testing.T) {
 	}
 }
 
+// The source may leave before the queue arrives.
+func TestOnlyACompleteCopyCountsTowardStorageQuotas(t *testing.T) {
+	m := newTestMoveAt(t, level.Seventh)
+	m.round(math.MaxUint64)
+	if got := m.to.state.Usage().VHosts; len(got) > 0 {
+		t.Errorf("a copy without the last round uses %v", got)
+	}
+	m.must(m.from, Hold)
+	m.round(math.MaxUint64)
+	if got := m.to.state.Usage().VHosts["/"]; got != 30 {
+		t.Errorf("the complete copy uses %d bytes, want 30", got)
+	}
+}
+
 func TestTheProofOfAHoldFollowsTheQueueThroughLaterMoves(t *testing.T) {
 	m := newTestMoveAt(t, level.Seventh)
 	m.must(m.from, Hold)

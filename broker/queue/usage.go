@@ -19,7 +19,7 @@ type Usage struct {
 func (s *State) Usage() Usage {
 	u := Usage{VHosts: make(map[string]uint64), Owners: make(map[Owner]uint64)}
 	for _, q := range s.holding {
-		if q.inTransit && s.relocations[q.id&^copyBit].Phase == Copying { // the source counts these messages
+		if r := s.relocations[q.id&^copyBit]; q.inTransit && r.Phase == Copying && r.holds == "" { // the source cannot leave yet
 			continue
 		}
 		u.VHosts[q.settings.VHost] += q.Bytes() + q.deadBytes + q.ScheduledBytes()

@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -193,7 +194,7 @@ func (a *account) update(now time.Time, stored uint64, others []Demand) {
 	}
 	limit := a.limits[storedBytes]
 	wasFull := a.storage.full(limit)
-	a.storage.reported, a.storage.nodes = stored, uint64(len(others)+1)
+	a.storage.report(stored, len(others)+1)
 	if a.storage.hasRoom(limit) || a.storage.full(limit) != wasFull {
 		a.wakeStorageWaiters()
 	}
@@ -203,6 +204,9 @@ const (
 	// recentIntervals is the number of intervals, including the current one, for which a node counts the bytes it admitted against the
 	// quota. It covers the delay until those bytes are committed and appear in the queue leader's report.
 	recentIntervals = 4
+	// decreaseIntervals is the number of intervals for which a decrease in usage must last before publishers may use the space. The two
+	// groups of a moving queue report at different moments, so the queue can briefly be missing from the total.
+	decreaseIntervals = 5
 	// warmupTicks is the number of ticks for which a new storage quota blocks publishes. Usage is unknown until all nodes have reported.
 	warmupTicks = 2
 )
@@ -212,13 +216,20 @@ type storage struct {
 	reported uint64 // bytes reported by all leaders
 	nodes    uint64 // number of nodes that may be admitting messages
 	recent   [recentIntervals]uint64
-	ticks    int // ticks since the quota was set, capped at warmupTicks
+	lowest   [decreaseIntervals + 1]uint64 // each interval's lowest total, which ignores a moment at which a queue is counted twice
+	ticks    int                           // ticks since the quota was set, capped at warmupTicks
 }
 
 func (s *storage) tick() {
 	copy(s.recent[1:], s.recent[:])
-	s.recent[0] = 0
+	copy(s.lowest[1:], s.lowest[:])
+	s.recent[0], s.lowest[0] = 0, math.MaxUint64
 	s.ticks = min(s.ticks+1, warmupTicks)
+}
+
+func (s *storage) report(stored uint64, nodes int) {
+	s.lowest[0] = min(s.lowest[0], stored)
+	s.reported, s.nodes = max(stored, slices.Max(s.lowest[:])), uint64(nodes)
 }
 
 func (s *storage) full(limit int64) bool { return limit >= 0 && s.reported >= uint64(limit) }

@@ -209,6 +209,34 @@ func TestStorageQuotaIsExceededByAtMostOneMessagePerNode(t *testing.T) {
 	}
 }
 
+// The groups of a moving queue report at different moments, so for a short time both may count the queue, or neither.
+func TestAMoveNeitherOpensAFullStorageQuotaNorKeepsOneClosed(t *testing.T) {
+	l, groups := NewLimiter(), map[uint64]bool{1: true, 2: true}
+	l.Set(shop, map[string]int64{topology.MaxStoredBytes: 100})
+	report := func(group, bytes uint64) bool {
+		l.Receive(fmt.Sprint(group), Report{Stored: map[uint64]map[Tenant]uint64{group: {shop: bytes}}})
+		p := l.Publisher(shop.Name, "")
+		return p.Limited() && p.Admit(0, 1).Cause == nil
+	}
+	wait := func(intervals int) {
+		for range intervals {
+			l.Tick(nil, groups)
+		}
+	}
+	report(1, 100)
+	wait(10)
+	early := report(1, 0)
+	wait(2)
+	if early || report(1, 0) || report(2, 100) {
+		t.Error("a message is admitted before the target has reported the queue")
+	}
+	report(2, 60)
+	wait(10)
+	if report(1, 60); !report(2, 0) {
+		t.Error("a queue that was counted twice still blocks publishers")
+	}
+}
+
 func TestCanceledPublishesDoNotConsumeTheRateQuota(t *testing.T) {
 	withCluster(t, func(c *testCluster) {
 		c.set(shop, topology.MaxPublishRate, 10)
