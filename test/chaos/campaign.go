@@ -135,11 +135,14 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 		return context.Cause(ctx)
 	}
 	c.abortOn(err)
-	if drainErr := c.drain(ctx); drainErr != nil || err != nil {
-		return drainErr
+	if err := c.drain(ctx); err != nil {
+		return err
 	}
-	stopClients()
+	stopClients() // even an idle client writes to the log, such as a stream consumer that rejoins its group
 	running.Wait()
+	if digestErr := c.recordFinalDigests(ctx); digestErr != nil || err != nil {
+		return digestErr
+	}
 	if err := c.runRevertRounds(ctx, cfg, rounds); err != nil {
 		return err
 	}
@@ -317,16 +320,17 @@ func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e histor
 	return err
 }
 
-// drain stops the load. It then records the remaining queue contents and each replica's final state checksum.
+// errUnsettled makes a poll wait for the cluster to settle, but a timeout is not an error. The last sample goes into the history either way,
+// and the history checks decide whether it is a violation.
+var errUnsettled = errors.New("not settled")
+
+// drain stops the load. It then records the remaining queue contents.
 func (c *campaign) drain(ctx context.Context) error {
 	c.clients.Drain()
 	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
 	c.abortOn(c.clients.AuditStreams(ctx))
 	c.abortOn(c.clients.AuditStreamFiles(ctx, func(node int) ([]string, error) { return c.bed.Nodes[node-1].Disk.StreamFiles() }))
 
-	// The polls below wait for the cluster to settle, but a timeout is not an error here. The last sample goes into the history either way,
-	// and the history checks decide whether it is a violation.
-	errUnsettled := errors.New("not settled")
 	var depths map[string]int
 	err := c.poll(ctx, recoveryLimit, func() (err error) {
 		depths, err = c.clients.Depths(ctx)
@@ -343,8 +347,13 @@ func (c *campaign) drain(ctx context.Context) error {
 	for queue, count := range depths {
 		c.rec.Record(history.Event{Type: history.Depth, Queue: queue, Count: count})
 	}
+	return nil
+}
+
+// recordFinalDigests records each replica's state checksum, once all replicas of a group have reached the same index.
+func (c *campaign) recordFinalDigests(ctx context.Context) error {
 	var replicas []history.Replica
-	err = c.poll(ctx, recoveryLimit, func() (err error) {
+	err := c.poll(ctx, recoveryLimit, func() (err error) {
 		replicas, err = c.digests(ctx)
 		index := map[uint64]uint64{}
 		for _, r := range replicas {
