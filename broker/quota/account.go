@@ -173,7 +173,7 @@ func (a *account) tick(now time.Time) Demand {
 }
 
 // update records the tenant's cluster-wide storage use and the demand reported by each other node.
-func (a *account) update(now time.Time, stored uint64, others []Demand) {
+func (a *account) update(now time.Time, local, replicated uint64, others []Demand) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	demands := make([]RateDemand, len(others))
@@ -194,7 +194,7 @@ func (a *account) update(now time.Time, stored uint64, others []Demand) {
 	}
 	limit := a.limits[storedBytes]
 	wasFull := a.storage.full(limit)
-	a.storage.report(stored, len(others)+1)
+	a.storage.report(local, replicated, len(others)+1)
 	if a.storage.hasRoom(limit) || a.storage.full(limit) != wasFull {
 		a.wakeStorageWaiters()
 	}
@@ -204,8 +204,8 @@ const (
 	// recentIntervals is the number of intervals, including the current one, for which a node counts the bytes it admitted against the
 	// quota. It covers the delay until those bytes are committed and appear in the queue leader's report.
 	recentIntervals = 4
-	// decreaseIntervals is the number of intervals for which a decrease in usage must last before publishers may use the space. The two
-	// groups of a moving queue report at different moments, so the queue can briefly be missing from the total.
+	// decreaseIntervals is the number of intervals for which a decrease in the replicated queues must last before publishers may use the
+	// space. The two groups of a moving queue report at different moments, so the queue can briefly be missing from the total.
 	decreaseIntervals = 5
 	// warmupTicks is the number of ticks for which a new storage quota blocks publishes. Usage is unknown until all nodes have reported.
 	warmupTicks = 2
@@ -227,9 +227,9 @@ func (s *storage) tick() {
 	s.ticks = min(s.ticks+1, warmupTicks)
 }
 
-func (s *storage) report(stored uint64, nodes int) {
-	s.lowest[0] = min(s.lowest[0], stored)
-	s.reported, s.nodes = max(stored, slices.Max(s.lowest[:])), uint64(nodes)
+func (s *storage) report(local, replicated uint64, nodes int) {
+	s.lowest[0] = min(s.lowest[0], replicated)
+	s.reported, s.nodes = local+max(replicated, slices.Max(s.lowest[:])), uint64(nodes)
 }
 
 func (s *storage) full(limit int64) bool { return limit >= 0 && s.reported >= uint64(limit) }

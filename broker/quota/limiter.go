@@ -132,18 +132,19 @@ func (l *Limiter) update(a *account, now time.Time) {
 	for _, p := range l.peers {
 		others = append(others, p.Demand[a.tenant])
 	}
-	a.update(now, l.stored(a.tenant), others)
+	local, replicated := l.stored(a.tenant)
+	a.update(now, local, replicated, others)
 }
 
-func (l *Limiter) stored(t Tenant) uint64 {
-	bytes := l.own.Stored[LocalGroup][t]
+func (l *Limiter) stored(t Tenant) (local, replicated uint64) {
+	local = l.own.Stored[LocalGroup][t]
 	for _, p := range l.peers {
-		bytes += p.Stored[LocalGroup][t]
+		local += p.Stored[LocalGroup][t]
 	}
 	for _, group := range l.groups {
-		bytes += group[t]
+		replicated += group[t]
 	}
-	return bytes
+	return local, replicated
 }
 
 // Usage is a tenant's cluster-wide usage of one quota, measured in the quota's unit.
@@ -170,7 +171,8 @@ func (l *Limiter) Usage(t Tenant) (list []Usage) {
 		}
 	}
 	if limit := a.limits[storedBytes]; limit >= 0 {
-		list = append(list, Usage{names[storedBytes], limit, int64(l.stored(t))})
+		local, replicated := l.stored(t)
+		list = append(list, Usage{names[storedBytes], limit, int64(local + replicated)})
 	}
 	return list
 }
