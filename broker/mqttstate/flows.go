@@ -55,8 +55,21 @@ func (m MoveFlows) apply(c *change) (Result, error) {
 	if m.To.Group == 0 || (s.Flows.Group != 0 && s.Flows != m.To) {
 		return Result{}, fmt.Errorf("%w: the flows of client %q cannot move from group %d to group %d", ErrInvalid, m.ClientID, s.Flows.Group, m.To.Group)
 	}
-	s.Flows, s.Inbound, s.Released, s.Pinned, s.Replay = m.To, nil, nil, nil, nil
+	c.modify(s, func() { s.Flows, s.Inbound, s.Released, s.Pinned, s.Replay = m.To, nil, nil, nil, nil })
 	return Result{}, nil
+}
+
+// UsesGroup reports whether a queue group stores the retained messages, or the flows of any session.
+func (s *State) UsesGroup(group uint64) bool {
+	return s.moved.group == group || s.flowGroups[group] > 0
+}
+
+func (s *State) countFlows(session *Session, change int) {
+	if group := session.Flows.Group; group != 0 {
+		if s.flowGroups[group] += change; s.flowGroups[group] == 0 {
+			delete(s.flowGroups, group)
+		}
+	}
 }
 
 // NeedsFlows reports whether a group must keep its record of a session's flows. A result of false is final, even if this

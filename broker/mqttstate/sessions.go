@@ -191,7 +191,7 @@ func (c *change) deleteQueue(vhost, name string) {
 	c.effects.Delete = append(c.effects.Delete, QueueRef{vhost, name})
 }
 
-// modify calls edit and then updates the indexes. The callback may change the session's owner, expiry or will message.
+// modify calls edit and then updates the indexes. The callback may change the session's owner, expiry, will message or flow location.
 func (s *State) modify(session *Session, edit func()) {
 	s.unindex(session)
 	edit()
@@ -199,6 +199,7 @@ func (s *State) modify(session *Session, edit func()) {
 }
 
 func (s *State) index(session *Session) {
+	s.countFlows(session, 1)
 	if session.Will != nil {
 		s.addWillBytes(session.VHost, session.Will.Size())
 	}
@@ -215,6 +216,7 @@ func (s *State) index(session *Session) {
 }
 
 func (s *State) unindex(session *Session) {
+	s.countFlows(session, -1)
 	if session.Will != nil {
 		s.addWillBytes(session.VHost, -session.Will.Size())
 	}

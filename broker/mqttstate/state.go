@@ -33,6 +33,7 @@ type State struct {
 	pendingWills  map[Key]int
 	sessionBytes  map[string]int64 // by virtual host
 	offline       map[string]int   // number of disconnected sessions, by virtual host
+	flowGroups    map[uint64]int   // number of sessions, by the queue group that stores their flows
 	willBytes     int64
 	retainedCount int64
 	retainedBytes int64
@@ -50,6 +51,7 @@ func New() *State {
 		sessionBytes: make(map[string]int64),
 		offline:      make(map[string]int),
 		pendingWills: make(map[Key]int),
+		flowGroups:   make(map[uint64]int),
 	}
 }
 

@@ -86,7 +86,7 @@ var metaGroup = declarations{
 		stored("sessions shares retained"),
 		stored("serial moved").notIn(Backup|Standby, "they order the changes in this cluster"),
 		stored("wills willProducer").notIn(Backup|Standby, "only the cluster that had the connection publishes its will"),
-		derived("owned timers pendingWills sessionBytes offline willBytes retainedCount retainedBytes"),
+		derived("owned timers pendingWills sessionBytes offline flowGroups willBytes retainedCount retainedBytes"),
 		local("revision"),
 	},
 	"mqttstate.Session": {
