@@ -16,7 +16,7 @@
 //
 // Meta constructs, starts and stops the following parts, and promotes their exported methods. No part refers back to Meta.
 //
-//   - Replication: fsm and state (the state machine), localState (local reads), raftNode (the Raft instance), stallDetector (its disk),
+//   - Replication: fsm and state (the state machine), localState (local reads), raftNode (the Raft instance), diskmonitor (its disk),
 //     and proposer (commands).
 //   - Consistency: readBarrier, Lease and grants (linearizable reads), visibility (waiting for other nodes to apply a change), and
 //     deletions, announcer and doubts (deleting temporary queues without waiting for a commit).
@@ -51,7 +51,7 @@
 //   - fsm.preparing is taken before fsm.mu.
 //   - fsm.mu is taken before proposals.mu, deletions.mu, pendingBinds.mu and bootstrapState.mu, and before the lock of the queue index in
 //     package management.
-//   - bootstrapState.writing is taken before bootstrapState.mu and stallDetector.mu.
+//   - bootstrapState.writing is taken before bootstrapState.mu and diskmonitor.Monitor.mu.
 //   - visibility.mu is taken before remote.mu.
 //   - Callers may hold these locks when they read the state, which takes fsm.mu: core.Consumer.checking, core.namedSubscription.mu,
 //     worker.catalog.mu, rejoin.Members.mu, management.targetScanner.mu, management.queueCensus.mu, and the turn of retained.server.

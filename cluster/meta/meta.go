@@ -12,6 +12,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -19,7 +21,6 @@ import (
 type Meta struct {
 	*localState
 	*raftNode
-	*stallDetector
 	*visibility
 	*readBarrier
 	*deletions
@@ -34,6 +35,7 @@ type Meta struct {
 	*housekeeper
 
 	cfg       *Config // shared by all parts; read-only after New
+	disk      *diskmonitor.Monitor
 	fsm       *fsm
 	notifier  *notifier
 	grants    *grants
@@ -51,10 +53,10 @@ func New(cfg Config) (*Meta, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	m := &Meta{cfg: &cfg, stallDetector: newStallDetector(cfg.StallTimeout)}
-	cfg.Stores.Stable = monitoredStable{cfg.Stores.Stable, m.stallDetector}
+	m := &Meta{cfg: &cfg, disk: diskmonitor.New(cfg.StallTimeout)}
+	cfg.Stores.Stable = m.disk.Stable(cfg.Stores.Stable)
 	var err error
-	if cfg.Stores.Log, err = raft.NewLogCache(cachedEntries, monitoredLog{cfg.Stores.Log, m.stallDetector}); err != nil {
+	if cfg.Stores.Log, err = raft.NewLogCache(cachedEntries, m.disk.Log(cfg.Stores.Log)); err != nil {
 		return nil, fmt.Errorf("create the cache of the meta group's log: %w", err)
 	}
 	bootstrap, err := openBootstrapState(cfg.Stores.Stable, cfg.Self.Epoch, cfg.Self.Level)
@@ -66,6 +68,12 @@ func New(cfg Config) (*Meta, error) {
 	return m, nil
 }
 
+// WriteProgress reports the progress of writes to the group's log, stable store and bootstrap state. See stall.Source.Progress.
+func (m *Meta) WriteProgress() (completed uint64, pending bool) { return m.disk.WriteProgress() }
+
+// WriteTimes returns the durations of the meta group's disk writes.
+func (m *Meta) WriteTimes() log.Histogram { return m.disk.WriteTimes() }
+
 // buildReplication creates the state machine, and the parts that commit commands and make reads linearizable.
 func (m *Meta) buildReplication(bootstrap *bootstrapState) {
 	cfg, self := m.cfg, m.cfg.Self
@@ -75,7 +83,7 @@ func (m *Meta) buildReplication(bootstrap *bootstrapState) {
 		state: newState(), committed: m.notifier.committed, finish: proposals.finish, restored: proposals.restored,
 		self: mqttstate.Process{Node: self.ID, Epoch: self.Epoch}, events: &eventSource{to: cfg.Events, proposals: proposals},
 	}
-	node := &raftNode{cfg: cfg, log: cfg.Logger, fsm: f, bootstrap: bootstrap, stalls: m.stallDetector, refused: make(chan error, 1)}
+	node := &raftNode{cfg: cfg, log: cfg.Logger, fsm: f, bootstrap: bootstrap, stalls: m.disk, refused: make(chan error, 1)}
 	node.transport = adaptTransport(cfg.Transport, &node.raft)
 	f.reached, f.refused = node.reached, node.refuse
 	m.deletions = newDeletions(process{self.ID, self.Epoch}, f)
@@ -132,7 +140,7 @@ func (m *Meta) Run(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- m.run(ctx) }()
 	guarded := make(chan error, 1)
-	go func() { guarded <- m.stallDetector.run(ctx) }()
+	go func() { guarded <- m.disk.Run(ctx) }()
 	select {
 	case err := <-ended:
 		cancel(nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/termguard"
+	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
@@ -29,7 +30,7 @@ type raftNode struct {
 	log       *slog.Logger
 	fsm       *fsm
 	bootstrap *bootstrapState
-	stalls    *stallDetector
+	stalls    *diskmonitor.Monitor
 	transport completeTransport
 
 	raft    atomic.Pointer[raft.Raft] // nil until the instance is open
@@ -63,7 +64,7 @@ func (rn *raftNode) openRaft() (*raft.Raft, error) {
 			return nil, fmt.Errorf("force recovery as a single-node cluster: %w", err)
 		}
 	}
-	stable := &termguard.Store{StableStore: st.Stable, Failed: rn.stalls.fail}
+	stable := &termguard.Store{StableStore: st.Stable, Failed: rn.stalls.Fail}
 	r, err := raft.NewRaft(conf, replacing{rn.fsm, st}, earlySendLog{st.Log, rn.transport}, stable, st.Snapshots, rn.cfg.Transport)
 	stable.Arm()
 	if err != nil {

@@ -1,4 +1,4 @@
-package meta
+package diskmonitor
 
 import (
 	"context"
@@ -27,9 +27,9 @@ func TestAFailedWriteStopsTheMetaGroup(t *testing.T) {
 	const limit = 3 * time.Second
 	for _, after := range []time.Duration{0, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			g := newStallDetector(limit)
+			g := New(limit)
 			ended := make(chan error, 1)
-			go func() { ended <- g.run(context.WithoutCancel(t.Context())) }()
+			go func() { ended <- g.Run(context.WithoutCancel(t.Context())) }()
 			written := make(chan error, 1)
 			begin := time.Now()
 			go func() { written <- monitoredLog{brokenLog{after: after}, g}.StoreLog(&raft.Log{Index: 1}) }()

@@ -1,4 +1,5 @@
-package meta
+// Package diskmonitor watches the writes to the meta group's disk.
+package diskmonitor
 
 import (
 	"context"
@@ -13,9 +14,9 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// stallDetector monitors the meta group's disk. If a write fails or times out, Run returns and the process stops. A failed write is never
+// Monitor watches the meta group's disk. If a write fails or times out, Run returns and the process stops. A failed write is never
 // retried, because the kernel may have dropped the dirty pages. Stalls shorter than the timeout are visible through WriteProgress.
-type stallDetector struct {
+type Monitor struct {
 	limit  time.Duration
 	failed chan error // buffered
 	writes stall.Tracker
@@ -30,16 +31,17 @@ type stallDetector struct {
 // write would look stalled after the process resumes from a suspension.
 const stallTicks = 6
 
-func newStallDetector(limit time.Duration) *stallDetector {
-	return &stallDetector{limit: limit, failed: make(chan error, 1), ticks: make(map[uint64]int)}
+// New returns a Monitor whose stall timeout is limit.
+func New(limit time.Duration) *Monitor {
+	return &Monitor{limit: limit, failed: make(chan error, 1), ticks: make(map[uint64]int)}
 }
 
 // WriteProgress reports the progress of writes to the group's log, stable store and bootstrap state. See
 // stall.Source.Progress.
-func (g *stallDetector) WriteProgress() (completed uint64, pending bool) { return g.writes.Progress() }
+func (g *Monitor) WriteProgress() (completed uint64, pending bool) { return g.writes.Progress() }
 
-// do runs and monitors a write.
-func (g *stallDetector) do(write func() error) error {
+// Do runs and monitors a write.
+func (g *Monitor) Do(write func() error) error {
 	g.mu.Lock()
 	g.last++
 	id := g.last
@@ -54,21 +56,21 @@ func (g *stallDetector) do(write func() error) error {
 	delete(g.ticks, id)
 	g.mu.Unlock()
 	if err != nil {
-		g.fail(err)
+		g.Fail(err)
 	}
 	return err
 }
 
-// fail reports a disk failure, which makes g.run return err. Only the first error is kept.
-func (g *stallDetector) fail(err error) {
+// Fail reports a disk failure, which makes g.Run return err. Only the first error is kept.
+func (g *Monitor) Fail(err error) {
 	select {
 	case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):
 	default:
 	}
 }
 
-// run returns an error when the disk has failed.
-func (g *stallDetector) run(ctx context.Context) error {
+// Run returns an error when the disk has failed.
+func (g *Monitor) Run(ctx context.Context) error {
 	tick := time.NewTicker(g.limit / stallTicks)
 	defer tick.Stop()
 	for {
@@ -85,7 +87,7 @@ func (g *stallDetector) run(ctx context.Context) error {
 	}
 }
 
-func (g *stallDetector) hangs() bool {
+func (g *Monitor) hangs() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for id, ticks := range g.ticks {
@@ -97,22 +99,28 @@ func (g *stallDetector) hangs() bool {
 	return false
 }
 
+// Log returns a store whose writes g watches.
+func (g *Monitor) Log(store raft.LogStore) raft.LogStore { return monitoredLog{store, g} }
+
+// Stable returns a store whose writes g watches.
+func (g *Monitor) Stable(store raft.StableStore) raft.StableStore { return monitoredStable{store, g} }
+
 type monitoredLog struct {
 	raft.LogStore
-	stalls *stallDetector
+	stalls *Monitor
 }
 
 func (l monitoredLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 func (l monitoredLog) StoreLogs(es []*raft.Log) error {
-	return l.stalls.do(func() error { return l.LogStore.StoreLogs(es) })
+	return l.stalls.Do(func() error { return l.LogStore.StoreLogs(es) })
 }
 
 func (l monitoredLog) DeleteRange(first, last uint64) error {
 	if first == 0 { // nothing to delete: Raft is trimming a log that was already emptied after a snapshot (dropReplaced)
 		return nil
 	}
-	return l.stalls.do(func() error { return l.LogStore.DeleteRange(first, last) })
+	return l.stalls.Do(func() error { return l.LogStore.DeleteRange(first, last) })
 }
 
 // GetLog stops the process if an entry exists but cannot be read. If it only returned the error, this node could remain the leader while
@@ -120,23 +128,23 @@ func (l monitoredLog) DeleteRange(first, last uint64) error {
 func (l monitoredLog) GetLog(index uint64, e *raft.Log) error {
 	err := l.LogStore.GetLog(index, e)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-		return l.stalls.do(func() error { return fmt.Errorf("read entry %d: %w", index, err) })
+		return l.stalls.Do(func() error { return fmt.Errorf("read entry %d: %w", index, err) })
 	}
 	return err
 }
 
 type monitoredStable struct {
 	raft.StableStore
-	stalls *stallDetector
+	stalls *Monitor
 }
 
 func (s monitoredStable) Set(key, value []byte) error {
-	return s.stalls.do(func() error { return s.StableStore.Set(key, value) })
+	return s.stalls.Do(func() error { return s.StableStore.Set(key, value) })
 }
 
 func (s monitoredStable) SetUint64(key []byte, value uint64) error {
-	return s.stalls.do(func() error { return s.StableStore.SetUint64(key, value) })
+	return s.stalls.Do(func() error { return s.StableStore.SetUint64(key, value) })
 }
 
 // WriteTimes returns the durations of the meta group's disk writes.
-func (g *stallDetector) WriteTimes() log.Histogram { return g.times.Histogram() }
+func (g *Monitor) WriteTimes() log.Histogram { return g.times.Histogram() }
