@@ -326,14 +326,14 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 	first, waited := d.isFirstQueue(size), false
 	retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: 100 * time.Millisecond}
 	for tries := 0; ; tries++ {
-		var all, served, led []uint64
-		own, ownIsNew := false, false // a new group was created on demand, and has not reported a leader yet
+		var served, led []uint64
+		own, ownIsNew, electing := false, false, false // a new group was created on demand, and has not reported a leader yet
 		groups, here := d.cfg.Meta.Groups(), d.lastingLeadership(size)
 		for _, g := range groups {
 			if g.Size != size {
 				continue
 			}
-			all = append(all, g.ID)
+			electing = electing || g.Term == 0
 			if d.hasLeader(g) {
 				served = append(served, g.ID)
 			}
@@ -344,7 +344,7 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 				own, ownIsNew = true, ownIsNew || (size != d.cfg.GroupSize && g.Term == 0)
 			}
 		}
-		if size != d.cfg.GroupSize && len(led) == 0 && (len(all) == 0 || (!anywhere && !own)) {
+		if size != d.cfg.GroupSize && len(led) == 0 && !own && (!anywhere || (len(served) == 0 && !electing)) {
 			if err := d.cfg.EnsureGroup(ctx, size); err != nil {
 				return 0, fmt.Errorf("cannot create a queue group with %d replicas: %w: %w", size, leader.ErrUnavailable, err)
 			}

@@ -53,18 +53,18 @@ func completeReports(views []LocalView, nodes []Node) {
 
 // assess applies the health model to the nodes' views.
 func (s *groupAPI) assess(views []LocalView) *assessment {
-	plans, unused := s.nodes.Groups(), make(map[uint64]bool)
+	plans, empty := s.nodes.Groups(), make(map[uint64]bool)
 	s.defs.View(func(t *topology.Topology) {
 		// No client depends on a new, empty group, so its first election is no outage.
 		plans = slices.DeleteFunc(slices.Clone(plans), func(plan GroupPlan) bool { return plan.New && t.CountIn(plan.ID) == 0 })
-		for _, plan := range plans { // such a group remains after its queues are deleted, and gets neither ordinary queues nor MQTT state
-			unused[plan.ID] = plan.BelowDefault && t.CountIn(plan.ID) == 0
+		for _, plan := range plans {
+			empty[plan.ID] = !plan.InUse && t.CountIn(plan.ID) == 0
 		}
 	})
-	return assess(s.nodes.Names(), s.health(), plans, unused, views)
+	return assess(s.nodes.Names(), s.health(), plans, empty, views)
 }
 
-func assess(names []string, h Health, plans []GroupPlan, unused map[uint64]bool, views []LocalView) *assessment {
+func assess(names []string, h Health, plans []GroupPlan, empty map[uint64]bool, views []LocalView) *assessment {
 	names = slices.Concat(names, h.MetadataNodes) // a starting node knows the meta group's voters before it has loaded the list of nodes
 	for i := range views {
 		names = append(names, views[i].Node)
@@ -76,7 +76,7 @@ func assess(names []string, h Health, plans []GroupPlan, unused map[uint64]bool,
 	a := &assessment{plans: plans, groups: []groupJSON{}}
 	for _, plan := range plans {
 		g, facts := groupOf(plan, views)
-		facts.Unused = unused[plan.ID]
+		facts.Empty, facts.Unused = empty[plan.ID], empty[plan.ID] && (plan.OnDemand || plan.BelowDefault)
 		a.groups, f.Groups = append(a.groups, g), append(f.Groups, facts)
 	}
 	a.Cluster = health.Assess(&f)

@@ -287,8 +287,8 @@ func visibleQueues(all []affectedQueue, check func(vhost string) bool) (visible 
 	return visible, len(visible) < len(all)
 }
 
-// quorumCritical fails if stopping this node would leave a queue without a majority of replicas that count. It also checks queue groups that
-// have no queues yet, because new queues may be placed in them.
+// quorumCritical fails if stopping this node would leave a queue without a majority of replicas that count. It also checks the empty queue
+// groups of the default size, because new queues may be placed in them.
 func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	h, self := s.health(), s.nodes.Self()
 	if h.Members == 1 {

@@ -50,7 +50,7 @@ func (s *groupAPI) caughtUp(ctx context.Context) bool {
 	}
 	a := s.assess(views)
 	for i := range a.Groups {
-		if g := &a.Groups[i]; !g.NeedsDirectory() && (g.Awaits(self) || awaitsNewReplica(g, self, a.plans[i], h)) {
+		if g := &a.Groups[i]; !g.Unused && !g.NeedsDirectory() && (g.Awaits(self) || awaitsNewReplica(g, self, a.plans[i], h)) {
 			return false
 		}
 	}

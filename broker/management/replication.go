@@ -129,6 +129,8 @@ type GroupPlan struct {
 
 	BelowDefault bool // Size is below the default, so the group holds only queues that were declared with that size
 	New          bool // the group was just created on demand, and is still electing its first leader
+	OnDemand     bool // MinSize is not the default, so the group is removed when it is empty
+	InUse        bool // the group has a queue, an incoming move, MQTT state or orphans
 }
 
 // groupJSON is the status of a queue group.

@@ -13,7 +13,8 @@ type GroupFacts struct {
 	ID       uint64
 	Leader   string // "" if no responding node leads the group
 	Size     int    // the desired number of replicas
-	Unused   bool   // the group has no queues and gets none by default, so it does not limit the cluster's tolerance
+	Empty    bool   // the group has no queue, move or other state
+	Unused   bool   // the group is empty and gets no queues by default
 	Replicas []ReplicaFacts
 
 	// These fields are according to the leader.
@@ -77,7 +78,7 @@ const (
 type Group struct {
 	ID       uint64
 	Leader   string
-	Unused   bool
+	Unused   bool // nothing waits for the group, and its faults are no problem
 	Replicas []Replica
 	Single   bool // the group is meant to have one replica, and has one
 	Wanted   int  // the desired number of replicas, as far as the cluster has nodes for them
@@ -129,7 +130,7 @@ func assessReplica(f *ReplicaFacts, n *Node) Replica {
 func (c *Cluster) assessGroup(f *GroupFacts, meta bool) Group {
 	g := Group{ID: f.ID, Leader: f.Leader, Unused: f.Unused, Wanted: min(f.Size, len(c.Nodes)), meta: meta}
 	g.Unavailable, g.Tiering, g.Single = f.Unavailable, f.Tiering, !meta && f.Size == 1 && len(f.Replicas) == 1
-	voting, running := 0, 0
+	voting, running, gone := 0, 0, 0
 	for i := range f.Replicas {
 		r := &f.Replicas[i]
 		n := c.Node(r.Node)
@@ -140,6 +141,12 @@ func (c *Cluster) assessGroup(f *GroupFacts, meta bool) Group {
 		if r.Voter && !r.Replaced && !r.Corrupt && (r.Reported || n.Contact == Connected) {
 			running++
 		}
+		if r.Replaced || n.Contact == NoContact {
+			gone++
+		}
+	}
+	if f.Empty && len(f.Replicas)-gone < g.quorum() && c.Meta.Majority == HasMajority { // new queues go to other groups
+		g.Unused = true
 	}
 	switch {
 	case voting >= g.quorum():
@@ -232,7 +239,7 @@ func (c *Cluster) tolerated(g *Group) int {
 // Needs reports whether stopping the node would leave the group without a majority of replicas that count. A queue group with a single
 // replica needs no node, because such a group is not expected to stay available.
 func (c *Cluster) Needs(g *Group, node string) bool {
-	if !g.Lists(node) || (len(g.Replicas) == 1 && !g.meta) {
+	if g.Unused || !g.Lists(node) || (len(g.Replicas) == 1 && !g.meta) {
 		return false
 	}
 	passes := counts
@@ -260,7 +267,7 @@ func (g *Group) Voting() (n int) {
 // NeedsDirectory reports whether the group waits for the earlier data directory of a node that runs on another one now. Only an operator
 // can end that wait, so it must not keep nodes from becoming ready for the other groups.
 func (g *Group) NeedsDirectory() bool {
-	return slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Awaited }) && (g.lostMajority() || len(g.Unavailable) > 0)
+	return !g.Unused && slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Awaited }) && (g.lostMajority() || len(g.Unavailable) > 0)
 }
 
 // lostMajority reports whether the group has no leader, and cannot elect one without its replaced members.
@@ -271,7 +278,7 @@ func (g *Group) lostMajority() bool {
 // Awaits reports whether the group keeps a node from having caught up after its start: the group has no leader, or the node's replica is
 // behind. Missing segment files do not matter for the only replica, which cannot fetch them.
 func (g *Group) Awaits(node string) bool {
-	return g.leaderless() || slices.ContainsFunc(g.Replicas, func(r Replica) bool {
+	return !g.Unused && (g.leaderless() || slices.ContainsFunc(g.Replicas, func(r Replica) bool {
 		return r.Node == node && (!r.HasLog() || (r.MissingSegments > 0 && len(g.Replicas) > 1))
-	})
+	}))
 }

@@ -142,11 +142,12 @@ func (c *Cluster) tolerance() (t Tolerance) {
 	}
 	for i := range c.Groups {
 		switch g := &c.Groups[i]; {
+		case g.Unused:
 		case g.Majority == NoMajority:
 			t.Unavailable = append(t.Unavailable, g.ID)
 		case g.Majority == UnconfirmedMajority:
 			t.Unconfirmed = append(t.Unconfirmed, g.ID)
-		case g.Tolerated == t.Failures && !g.Unused:
+		case g.Tolerated == t.Failures:
 			t.Limiting = append(t.Limiting, g.ID)
 		}
 	}

@@ -189,3 +189,22 @@ func TestAGroupThatAskedForOneReplicaIsAProblemOnlyWhileItsNodeIsDown(t *testing
 		t.Errorf("with the node down, the problems are %q, want %q", got, want)
 	}
 }
+
+func TestAnUnusedGroupHoldsUpNothing(t *testing.T) {
+	f := intact(3)
+	f.Groups = append(f.Groups, GroupFacts{ID: 8, Leader: "n2", Size: 2, Empty: true, Unused: true, Replicas: f.Groups[0].Replicas[1:]})
+	if c := Assess(f); c.Verdict() != Healthy || c.Needs(&c.Groups[1], "n3") {
+		t.Errorf("the cluster is %s, because %q, or the group needs its node", c.Verdict(), c.Reasons())
+	}
+	f.silence(2, NoContact)
+	f.Groups[1].Leader = ""
+	for _, f.Groups[1].Unused = range []bool{true, false} { // any empty group is unused once it has lost the nodes of its majority
+		c := Assess(f)
+		if got, want := kinds(c), "node_down no_failure_tolerance"; got != want || len(c.Tolerance.Unavailable) > 0 {
+			t.Errorf("the problems are %q, want %q; unavailable groups: %v", got, want, c.Tolerance.Unavailable)
+		}
+		if g := &c.Groups[1]; g.Awaits("n1") || g.Awaits("n2") || c.Needs(g, "n2") {
+			t.Error("the group holds up a restart")
+		}
+	}
+}

@@ -186,7 +186,7 @@ func (c *Cluster) replicaProblems() (found []Problem) {
 	stated := []Cause{NodeIsDown, Stopping, DiskAlarm, DiskFull, DiskStalled}
 	add := func(g *Group) {
 		for _, r := range g.Replicas {
-			if r.State != Degraded || slices.Contains(stated, r.Reason.Cause) || (r.Awaited && g.NeedsDirectory()) {
+			if g.Unused || r.State != Degraded || slices.Contains(stated, r.Reason.Cause) || (r.Awaited && g.NeedsDirectory()) {
 				continue
 			}
 			i := slices.IndexFunc(found, func(p Problem) bool { return p.Node == r.Node && p.Cause == string(r.Reason.Cause) })
@@ -249,9 +249,10 @@ func (c *Cluster) unknowns() (texts []string) {
 	return append(texts, c.uncheckedStores()...)
 }
 
+// groupsWhere never returns an unused group.
 func (c *Cluster) groupsWhere(match func(*Group) bool) (ids []uint64) {
 	for i := range c.Groups {
-		if match(&c.Groups[i]) {
+		if !c.Groups[i].Unused && match(&c.Groups[i]) {
 			ids = append(ids, c.Groups[i].ID)
 		}
 	}

@@ -86,9 +86,11 @@ func (n Nodes) ForgetReplaced(ctx context.Context, name string, force bool) (int
 
 // Groups returns the placement of the queue groups, using node names instead of ServerIDs.
 func (n Nodes) Groups() (list []management.GroupPlan) {
+	inUse := n.Meta.GroupsInUse()
 	for _, g := range n.Meta.Groups() {
 		plan := management.GroupPlan{ID: g.ID, Preferred: security.NodeName(g.Preferred), Chosen: g.Chosen, Size: max(g.Size, len(g.Target))}
 		plan.MinSize, plan.BelowDefault, plan.New = g.Size, plan.Size < n.Meta.Replicas(), n.NewGroups.has(g.ID)
+		plan.OnDemand, plan.InUse = g.Size != n.Meta.Replicas(), slices.ContainsFunc(inUse, func(u meta.GroupInfo) bool { return u.ID == g.ID })
 		for _, id := range g.Replicas {
 			plan.Replicas = append(plan.Replicas, security.NodeName(id))
 			if n.Meta.Replaced(id) {
