@@ -39,7 +39,8 @@ type GroupsMeta interface {
 // The meta group holds the desired membership (GroupInfo.Target). The group's Raft configuration is the actual membership. Each step of a
 // move reads both, so a new leader can continue a move that the previous leader left unfinished.
 type Groups struct {
-	Stored *StoredGroups // optional; set it before Run
+	Stored  *StoredGroups // optional; set it before Run
+	Removal *GroupRemoval // optional; set it before Run
 
 	self   string // ServerID
 	meta   GroupsMeta
@@ -83,7 +84,12 @@ func (g *Groups) Run(ctx context.Context) error {
 // pass checks each group once. It reports whether a move has more steps.
 func (g *Groups) pass(ctx context.Context) (again bool) {
 	g.restoreUnknown(ctx)
-	for _, info := range g.meta.Groups() {
+	groups := g.meta.Groups()
+	if g.Removal != nil {
+		groups = append(groups, g.Removal.unproven()...)
+		defer g.Removal.pass(ctx, g) // last, because it may wait for other nodes
+	}
+	for _, info := range groups {
 		if !g.hold(ctx, info) {
 			continue
 		}
@@ -138,7 +144,7 @@ func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 		return false // the next pass asks again
 	}
 	info, known := g.meta.Group(id)
-	return known && !info.Hosts(g.self)
+	return known && info.EmptyAt == 0 && !info.Hosts(g.self)
 }
 
 // current reports whether the node has joined, and has passed a read barrier.

@@ -88,9 +88,9 @@ func one(b bool) float64 {
 	return 0
 }
 
-// raft adds RabbitMQ's standard metrics for a Raft log. It exports them as gauges, because OpenMetrics appends _total to counter names,
+// addRaft adds RabbitMQ's standard metrics for a Raft log. It exports them as gauges, because OpenMetrics appends _total to counter names,
 // which would then differ from RabbitMQ's.
-func raft(f *metrics.Families, term, committed, last, applied uint64, labels ...string) {
+func addRaft(f *metrics.Families, term, committed, last, applied uint64, labels ...string) {
 	f.Gauge("rabbitmq_raft_term", "Current term of the Raft group.", float64(term), labels...)
 	f.Gauge("rabbitmq_raft_commit_index", "Index of the last committed entry of the Raft group.", float64(committed), labels...)
 	f.Gauge("rabbitmq_raft_last_written_index", "Index of the last entry in the Raft group's log.", float64(last), labels...)
@@ -99,7 +99,7 @@ func raft(f *metrics.Families, term, committed, last, applied uint64, labels ...
 
 func (c *Metrics) addMeta(f *metrics.Families) {
 	s := c.Meta.Status()
-	raft(f, s.Term, s.Committed, s.Last, s.Applied, "ra_system", "coordination", "queue", "meta group")
+	addRaft(f, s.Term, s.Committed, s.Last, s.Applied, "ra_system", "coordination", "queue", "meta group")
 	f.Gauge("warren_meta_leader_known", "1 if this node knows the leader of the meta group, otherwise 0.", one(s.Leader != ""))
 	f.Gauge("warren_meta_lease_failing", "1 if this node cannot confirm publishes because it cannot verify that "+
 		"its definitions are current (renew its metadata lease), otherwise 0.", one(s.LeaseFailing))
@@ -155,7 +155,7 @@ func addSegmentRepairs(f *metrics.Families, missing uint64, s group.SegmentRepai
 func (c *Metrics) addGroup(f *metrics.Families, r *group.Stats) {
 	id := strconv.FormatUint(r.Group, 10)
 	rabbitmq := []string{"ra_system", "quorum_queues", "queue", "queue group " + id}
-	raft(f, r.Term, r.Committed, r.Last, r.Applied, rabbitmq...)
+	addRaft(f, r.Term, r.Committed, r.Last, r.Applied, rabbitmq...)
 	f.Gauge("rabbitmq_raft_snapshot_index", "Index of the last entry in the Raft group's latest snapshot.", float64(r.Snapshot), rabbitmq...)
 	if r.Leading {
 		f.Gauge("rabbitmq_raft_commit_latency_seconds", "Time taken to commit and apply the latest batch. Reported by the leader.", r.Latency.Seconds(), rabbitmq...)

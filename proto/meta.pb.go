@@ -1109,6 +1109,7 @@ type MetaCommand struct {
 	//	*MetaCommand_PairProgress
 	//	*MetaCommand_Mirror
 	//	*MetaCommand_SetOrphans
+	//	*MetaCommand_RemoveGroup
 	Body isMetaCommand_Body `protobuf_oneof:"body"`
 	// From level 5: the epoch of the standby's follower that proposes the command. If it is set, the command applies
 	// only on a standby in that epoch, where it is exempt from the refusals of a closed or frozen cluster.
@@ -1422,6 +1423,15 @@ func (x *MetaCommand) GetSetOrphans() *MetaSetOrphans {
 	return nil
 }
 
+func (x *MetaCommand) GetRemoveGroup() *MetaRemoveGroup {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_RemoveGroup); ok {
+			return x.RemoveGroup
+		}
+	}
+	return nil
+}
+
 func (x *MetaCommand) GetFollowerEpoch() uint64 {
 	if x != nil {
 		return x.FollowerEpoch
@@ -1549,6 +1559,10 @@ type MetaCommand_SetOrphans struct {
 	SetOrphans *MetaSetOrphans `protobuf:"bytes,50,opt,name=set_orphans,json=setOrphans,proto3,oneof"` // from level 7
 }
 
+type MetaCommand_RemoveGroup struct {
+	RemoveGroup *MetaRemoveGroup `protobuf:"bytes,51,opt,name=remove_group,json=removeGroup,proto3,oneof"` // from level 7
+}
+
 func (*MetaCommand_Topology) isMetaCommand_Body() {}
 
 func (*MetaCommand_Form) isMetaCommand_Body() {}
@@ -1606,6 +1620,8 @@ func (*MetaCommand_PairProgress) isMetaCommand_Body() {}
 func (*MetaCommand_Mirror) isMetaCommand_Body() {}
 
 func (*MetaCommand_SetOrphans) isMetaCommand_Body() {}
+
+func (*MetaCommand_RemoveGroup) isMetaCommand_Body() {}
 
 // MetaPairProgress stores the progress of a standby's copy, if the pair is still the one that it names.
 type MetaPairProgress struct {
@@ -2542,6 +2558,59 @@ func (x *MetaSetOrphans) GetPresent() bool {
 	return false
 }
 
+// MetaRemoveGroup removes a queue group, unless it is in use.
+type MetaRemoveGroup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	EmptyAt       uint64                 `protobuf:"varint,2,opt,name=empty_at,json=emptyAt,proto3" json:"empty_at,omitempty"` // the index in the group's log at which its leader has found it empty; 0 only unlists the group
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetaRemoveGroup) Reset() {
+	*x = MetaRemoveGroup{}
+	mi := &file_meta_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetaRemoveGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetaRemoveGroup) ProtoMessage() {}
+
+func (x *MetaRemoveGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetaRemoveGroup.ProtoReflect.Descriptor instead.
+func (*MetaRemoveGroup) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *MetaRemoveGroup) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *MetaRemoveGroup) GetEmptyAt() uint64 {
+	if x != nil {
+		return x.EmptyAt
+	}
+	return 0
+}
+
 // MetaRenew forces recovery of a group that has permanently lost its majority, from one node's replica or
 // without data. It is ignored unless life is the group's next recovery epoch.
 type MetaRenew struct {
@@ -2556,7 +2625,7 @@ type MetaRenew struct {
 
 func (x *MetaRenew) Reset() {
 	*x = MetaRenew{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2568,7 +2637,7 @@ func (x *MetaRenew) String() string {
 func (*MetaRenew) ProtoMessage() {}
 
 func (x *MetaRenew) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2581,7 +2650,7 @@ func (x *MetaRenew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRenew.ProtoReflect.Descriptor instead.
 func (*MetaRenew) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MetaRenew) GetGroup() uint64 {
@@ -2624,7 +2693,7 @@ type MetaStand struct {
 
 func (x *MetaStand) Reset() {
 	*x = MetaStand{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2705,7 @@ func (x *MetaStand) String() string {
 func (*MetaStand) ProtoMessage() {}
 
 func (x *MetaStand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2718,7 @@ func (x *MetaStand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaStand.ProtoReflect.Descriptor instead.
 func (*MetaStand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MetaStand) GetClusterId() string {
@@ -2685,7 +2754,7 @@ type MetaUser struct {
 
 func (x *MetaUser) Reset() {
 	*x = MetaUser{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2766,7 @@ func (x *MetaUser) String() string {
 func (*MetaUser) ProtoMessage() {}
 
 func (x *MetaUser) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2779,7 @@ func (x *MetaUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUser.ProtoReflect.Descriptor instead.
 func (*MetaUser) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MetaUser) GetName() string {
@@ -2754,7 +2823,7 @@ type MetaPermission struct {
 
 func (x *MetaPermission) Reset() {
 	*x = MetaPermission{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2835,7 @@ func (x *MetaPermission) String() string {
 func (*MetaPermission) ProtoMessage() {}
 
 func (x *MetaPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2848,7 @@ func (x *MetaPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaPermission.ProtoReflect.Descriptor instead.
 func (*MetaPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MetaPermission) GetUser() string {
@@ -2830,7 +2899,7 @@ type MetaTopicPermission struct {
 
 func (x *MetaTopicPermission) Reset() {
 	*x = MetaTopicPermission{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2842,7 +2911,7 @@ func (x *MetaTopicPermission) String() string {
 func (*MetaTopicPermission) ProtoMessage() {}
 
 func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2855,7 +2924,7 @@ func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaTopicPermission.ProtoReflect.Descriptor instead.
 func (*MetaTopicPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MetaTopicPermission) GetUser() string {
@@ -2903,7 +2972,7 @@ type MetaUserLimits struct {
 
 func (x *MetaUserLimits) Reset() {
 	*x = MetaUserLimits{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2915,7 +2984,7 @@ func (x *MetaUserLimits) String() string {
 func (*MetaUserLimits) ProtoMessage() {}
 
 func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2928,7 +2997,7 @@ func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUserLimits.ProtoReflect.Descriptor instead.
 func (*MetaUserLimits) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MetaUserLimits) GetUser() string {
@@ -2962,13 +3031,15 @@ type MetaGroup struct {
 	Origin        uint64                 `protobuf:"varint,20,opt,name=origin,proto3" json:"origin,omitempty"`                                    // differs between two groups that got the same ID; 0 below level 7
 	Orphans       bool                   `protobuf:"varint,21,opt,name=orphans,proto3" json:"orphans,omitempty"`                                  // the group may have orphaned queues with messages
 	RecoveryStamp uint64                 `protobuf:"varint,22,opt,name=recovery_stamp,json=recoveryStamp,proto3" json:"recovery_stamp,omitempty"` // orders forced recoveries across histories; 0 below level 7
+	Unlisted      bool                   `protobuf:"varint,23,opt,name=unlisted,proto3" json:"unlisted,omitempty"`
+	EmptyAt       uint64                 `protobuf:"varint,24,opt,name=empty_at,json=emptyAt,proto3" json:"empty_at,omitempty"` // nonzero once the group is removed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MetaGroup) Reset() {
 	*x = MetaGroup{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2980,7 +3051,7 @@ func (x *MetaGroup) String() string {
 func (*MetaGroup) ProtoMessage() {}
 
 func (x *MetaGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2993,7 +3064,7 @@ func (x *MetaGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaGroup.ProtoReflect.Descriptor instead.
 func (*MetaGroup) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MetaGroup) GetId() uint64 {
@@ -3101,6 +3172,20 @@ func (x *MetaGroup) GetRecoveryStamp() uint64 {
 	return 0
 }
 
+func (x *MetaGroup) GetUnlisted() bool {
+	if x != nil {
+		return x.Unlisted
+	}
+	return false
+}
+
+func (x *MetaGroup) GetEmptyAt() uint64 {
+	if x != nil {
+		return x.EmptyAt
+	}
+	return 0
+}
+
 // MetaOrigin is one node's entry in the deduplication table.
 type MetaOrigin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3115,7 +3200,7 @@ type MetaOrigin struct {
 
 func (x *MetaOrigin) Reset() {
 	*x = MetaOrigin{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3212,7 @@ func (x *MetaOrigin) String() string {
 func (*MetaOrigin) ProtoMessage() {}
 
 func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3225,7 @@ func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaOrigin.ProtoReflect.Descriptor instead.
 func (*MetaOrigin) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MetaOrigin) GetId() string {
@@ -3198,15 +3283,16 @@ type MetaSnapshot struct {
 	Mqtt             []byte                 `protobuf:"bytes,15,opt,name=mqtt,proto3" json:"mqtt,omitempty"`       // snapshot of broker/mqttstate; empty if MQTT was never used
 	Workers          []byte                 `protobuf:"bytes,16,opt,name=workers,proto3" json:"workers,omitempty"` // snapshot of broker/workerstate; empty if there never was a shovel or federation link
 	Imported         string                 `protobuf:"bytes,30,opt,name=imported,proto3" json:"imported,omitempty"`
-	Pair             []byte                 `protobuf:"bytes,40,opt,name=pair,proto3" json:"pair,omitempty"`       // pair.State, as JSON; empty if the cluster was never paired
-	Lineage          []byte                 `protobuf:"bytes,41,opt,name=lineage,proto3" json:"lineage,omitempty"` // lineage.History; empty below level 6
+	Pair             []byte                 `protobuf:"bytes,40,opt,name=pair,proto3" json:"pair,omitempty"`                                        // pair.State, as JSON; empty if the cluster was never paired
+	Lineage          []byte                 `protobuf:"bytes,41,opt,name=lineage,proto3" json:"lineage,omitempty"`                                  // lineage.History; empty below level 6
+	RemovedGroups    []*MetaGroup           `protobuf:"bytes,42,rep,name=removed_groups,json=removedGroups,proto3" json:"removed_groups,omitempty"` // in the order of removal
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MetaSnapshot) Reset() {
 	*x = MetaSnapshot{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3304,7 @@ func (x *MetaSnapshot) String() string {
 func (*MetaSnapshot) ProtoMessage() {}
 
 func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3317,7 @@ func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSnapshot.ProtoReflect.Descriptor instead.
 func (*MetaSnapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MetaSnapshot) GetApplied() uint64 {
@@ -3367,6 +3453,13 @@ func (x *MetaSnapshot) GetLineage() []byte {
 	return nil
 }
 
+func (x *MetaSnapshot) GetRemovedGroups() []*MetaGroup {
+	if x != nil {
+		return x.RemovedGroups
+	}
+	return nil
+}
+
 // MetaLedger is the bootstrap state that a node stores outside the log: its cluster, or its promise.
 type MetaLedger struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3383,7 +3476,7 @@ type MetaLedger struct {
 
 func (x *MetaLedger) Reset() {
 	*x = MetaLedger{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3488,7 @@ func (x *MetaLedger) String() string {
 func (*MetaLedger) ProtoMessage() {}
 
 func (x *MetaLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3501,7 @@ func (x *MetaLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaLedger.ProtoReflect.Descriptor instead.
 func (*MetaLedger) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MetaLedger) GetClusterId() string {
@@ -3530,7 +3623,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x122\n" +
 	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\x12%\n" +
-	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\x80\f\n" +
+	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\xc1\f\n" +
 	"\vMetaCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\btopology\x18\x02 \x01(\fH\x00R\btopology\x12)\n" +
@@ -3565,7 +3658,8 @@ const file_meta_proto_rawDesc = "" +
 	"\rpair_progress\x18* \x01(\v2\x1b.warren.v1.MetaPairProgressH\x00R\fpairProgress\x12/\n" +
 	"\x06mirror\x18+ \x01(\v2\x15.warren.v1.MetaMirrorH\x00R\x06mirror\x12<\n" +
 	"\vset_orphans\x182 \x01(\v2\x19.warren.v1.MetaSetOrphansH\x00R\n" +
-	"setOrphans\x12%\n" +
+	"setOrphans\x12?\n" +
+	"\fremove_group\x183 \x01(\v2\x1a.warren.v1.MetaRemoveGroupH\x00R\vremoveGroup\x12%\n" +
 	"\x0efollower_epoch\x18( \x01(\x04R\rfollowerEpochB\x06\n" +
 	"\x04body\"t\n" +
 	"\x10MetaPairProgress\x12\x0e\n" +
@@ -3646,7 +3740,10 @@ const file_meta_proto_rawDesc = "" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"@\n" +
 	"\x0eMetaSetOrphans\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x18\n" +
-	"\apresent\x18\x02 \x01(\bR\apresent\"_\n" +
+	"\apresent\x18\x02 \x01(\bR\apresent\"B\n" +
+	"\x0fMetaRemoveGroup\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x19\n" +
+	"\bempty_at\x18\x02 \x01(\x04R\aemptyAt\"_\n" +
 	"\tMetaRenew\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\x04R\x04life\x12\x12\n" +
@@ -3682,7 +3779,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06limits\x18\x02 \x03(\v2%.warren.v1.MetaUserLimits.LimitsEntryR\x06limits\x1a9\n" +
 	"\vLimitsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf4\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xab\x03\n" +
 	"\tMetaGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\ainitial\x18\x02 \x03(\tR\ainitial\x12\x1a\n" +
@@ -3699,14 +3796,16 @@ const file_meta_proto_rawDesc = "" +
 	"\x06chosen\x18\f \x01(\bR\x06chosen\x12\x16\n" +
 	"\x06origin\x18\x14 \x01(\x04R\x06origin\x12\x18\n" +
 	"\aorphans\x18\x15 \x01(\bR\aorphans\x12%\n" +
-	"\x0erecovery_stamp\x18\x16 \x01(\x04R\rrecoveryStamp\"y\n" +
+	"\x0erecovery_stamp\x18\x16 \x01(\x04R\rrecoveryStamp\x12\x1a\n" +
+	"\bunlisted\x18\x17 \x01(\bR\bunlisted\x12\x19\n" +
+	"\bempty_at\x18\x18 \x01(\x04R\aemptyAt\"y\n" +
 	"\n" +
 	"MetaOrigin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x12\x12\n" +
 	"\x04done\x18\x04 \x03(\x04R\x04done\x12\x1b\n" +
-	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\xc1\x05\n" +
+	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\xfe\x05\n" +
 	"\fMetaSnapshot\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1d\n" +
 	"\n" +
@@ -3730,7 +3829,8 @@ const file_meta_proto_rawDesc = "" +
 	"\aworkers\x18\x10 \x01(\fR\aworkers\x12\x1a\n" +
 	"\bimported\x18\x1e \x01(\tR\bimported\x12\x12\n" +
 	"\x04pair\x18( \x01(\fR\x04pair\x12\x18\n" +
-	"\alineage\x18) \x01(\fR\alineage\"\xd8\x01\n" +
+	"\alineage\x18) \x01(\fR\alineage\x12;\n" +
+	"\x0eremoved_groups\x18* \x03(\v2\x14.warren.v1.MetaGroupR\rremovedGroups\"\xd8\x01\n" +
 	"\n" +
 	"MetaLedger\x12\x1d\n" +
 	"\n" +
@@ -3768,7 +3868,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_meta_proto_goTypes = []any{
 	(MetaRetire_Step)(0),             // 0: warren.v1.MetaRetire.Step
 	(*MetaLeasesRequest)(nil),        // 1: warren.v1.MetaLeasesRequest
@@ -3805,22 +3905,23 @@ var file_meta_proto_goTypes = []any{
 	(*MetaSetTarget)(nil),            // 32: warren.v1.MetaSetTarget
 	(*MetaSetReplicas)(nil),          // 33: warren.v1.MetaSetReplicas
 	(*MetaSetOrphans)(nil),           // 34: warren.v1.MetaSetOrphans
-	(*MetaRenew)(nil),                // 35: warren.v1.MetaRenew
-	(*MetaStand)(nil),                // 36: warren.v1.MetaStand
-	(*MetaUser)(nil),                 // 37: warren.v1.MetaUser
-	(*MetaPermission)(nil),           // 38: warren.v1.MetaPermission
-	(*MetaTopicPermission)(nil),      // 39: warren.v1.MetaTopicPermission
-	(*MetaUserLimits)(nil),           // 40: warren.v1.MetaUserLimits
-	(*MetaGroup)(nil),                // 41: warren.v1.MetaGroup
-	(*MetaOrigin)(nil),               // 42: warren.v1.MetaOrigin
-	(*MetaSnapshot)(nil),             // 43: warren.v1.MetaSnapshot
-	(*MetaLedger)(nil),               // 44: warren.v1.MetaLedger
-	nil,                              // 45: warren.v1.MetaLeasesResponse.GrantedNanosEntry
-	nil,                              // 46: warren.v1.MetaStand.EpochsEntry
-	nil,                              // 47: warren.v1.MetaUserLimits.LimitsEntry
+	(*MetaRemoveGroup)(nil),          // 35: warren.v1.MetaRemoveGroup
+	(*MetaRenew)(nil),                // 36: warren.v1.MetaRenew
+	(*MetaStand)(nil),                // 37: warren.v1.MetaStand
+	(*MetaUser)(nil),                 // 38: warren.v1.MetaUser
+	(*MetaPermission)(nil),           // 39: warren.v1.MetaPermission
+	(*MetaTopicPermission)(nil),      // 40: warren.v1.MetaTopicPermission
+	(*MetaUserLimits)(nil),           // 41: warren.v1.MetaUserLimits
+	(*MetaGroup)(nil),                // 42: warren.v1.MetaGroup
+	(*MetaOrigin)(nil),               // 43: warren.v1.MetaOrigin
+	(*MetaSnapshot)(nil),             // 44: warren.v1.MetaSnapshot
+	(*MetaLedger)(nil),               // 45: warren.v1.MetaLedger
+	nil,                              // 46: warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	nil,                              // 47: warren.v1.MetaStand.EpochsEntry
+	nil,                              // 48: warren.v1.MetaUserLimits.LimitsEntry
 }
 var file_meta_proto_depIdxs = []int32{
-	45, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	46, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
 	5,  // 1: warren.v1.MetaStatusResponse.attempt:type_name -> warren.v1.MetaAttempt
 	5,  // 2: warren.v1.MetaPromiseRequest.attempt:type_name -> warren.v1.MetaAttempt
 	27, // 3: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
@@ -3832,61 +3933,63 @@ var file_meta_proto_depIdxs = []int32{
 	30, // 9: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
 	32, // 10: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
 	33, // 11: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
-	37, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
-	38, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
-	38, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
-	39, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	39, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	40, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
+	38, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
+	39, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
+	39, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
+	40, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	40, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	41, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
 	26, // 18: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
 	25, // 19: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
 	29, // 20: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
-	35, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
-	36, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
+	36, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
+	37, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
 	28, // 23: warren.v1.MetaCommand.retire:type_name -> warren.v1.MetaRetire
 	21, // 24: warren.v1.MetaCommand.pair_progress:type_name -> warren.v1.MetaPairProgress
 	22, // 25: warren.v1.MetaCommand.mirror:type_name -> warren.v1.MetaMirror
 	34, // 26: warren.v1.MetaCommand.set_orphans:type_name -> warren.v1.MetaSetOrphans
-	20, // 27: warren.v1.MetaMirror.access:type_name -> warren.v1.MetaCommand
-	37, // 28: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
-	38, // 29: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
-	27, // 30: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
-	25, // 31: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
-	25, // 32: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
-	0,  // 33: warren.v1.MetaRetire.step:type_name -> warren.v1.MetaRetire.Step
-	25, // 34: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
-	31, // 35: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
-	46, // 36: warren.v1.MetaStand.epochs:type_name -> warren.v1.MetaStand.EpochsEntry
-	47, // 37: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
-	37, // 38: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
-	38, // 39: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
-	27, // 40: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
-	41, // 41: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
-	42, // 42: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
-	39, // 43: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
-	40, // 44: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
-	5,  // 45: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
-	3,  // 46: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
-	6,  // 47: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
-	8,  // 48: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
-	10, // 49: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
-	12, // 50: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
-	14, // 51: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
-	16, // 52: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
-	1,  // 53: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
-	4,  // 54: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
-	7,  // 55: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
-	9,  // 56: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
-	11, // 57: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
-	13, // 58: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
-	15, // 59: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
-	17, // 60: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
-	2,  // 61: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
-	54, // [54:62] is the sub-list for method output_type
-	46, // [46:54] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	35, // 27: warren.v1.MetaCommand.remove_group:type_name -> warren.v1.MetaRemoveGroup
+	20, // 28: warren.v1.MetaMirror.access:type_name -> warren.v1.MetaCommand
+	38, // 29: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
+	39, // 30: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
+	27, // 31: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
+	25, // 32: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
+	25, // 33: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
+	0,  // 34: warren.v1.MetaRetire.step:type_name -> warren.v1.MetaRetire.Step
+	25, // 35: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
+	31, // 36: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
+	47, // 37: warren.v1.MetaStand.epochs:type_name -> warren.v1.MetaStand.EpochsEntry
+	48, // 38: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
+	38, // 39: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
+	39, // 40: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
+	27, // 41: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
+	42, // 42: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
+	43, // 43: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
+	40, // 44: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
+	41, // 45: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
+	42, // 46: warren.v1.MetaSnapshot.removed_groups:type_name -> warren.v1.MetaGroup
+	5,  // 47: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
+	3,  // 48: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
+	6,  // 49: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
+	8,  // 50: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
+	10, // 51: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
+	12, // 52: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
+	14, // 53: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
+	16, // 54: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
+	1,  // 55: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
+	4,  // 56: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
+	7,  // 57: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
+	9,  // 58: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
+	11, // 59: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
+	13, // 60: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
+	15, // 61: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
+	17, // 62: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
+	2,  // 63: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
+	56, // [56:64] is the sub-list for method output_type
+	48, // [48:56] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -3924,6 +4027,7 @@ func file_meta_proto_init() {
 		(*MetaCommand_PairProgress)(nil),
 		(*MetaCommand_Mirror)(nil),
 		(*MetaCommand_SetOrphans)(nil),
+		(*MetaCommand_RemoveGroup)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3931,7 +4035,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -74,6 +74,8 @@ type Config struct {
 	// AnyGroup picks a replicated group to store the commit decision of a transaction that involves only transient queues. If AnyGroup is
 	// nil or finds no group, the decision is not replicated, and the failure of a participating node can lose it.
 	AnyGroup func() (group uint64, ok bool)
+	// Unlisted, if set, reports whether a group is being removed, and whether its last leader has found it empty.
+	Unlisted func(group uint64) (unlisted, empty bool)
 	// Caller returns the sender of an RPC.
 	Caller func(context.Context) (leader.EdgeID, bool)
 	// Match compiles a filter for Browse. If Match is nil, filters are not supported.
@@ -129,7 +131,8 @@ type Edge struct {
 	running     sync.WaitGroup
 
 	ended     bool
-	over      uint64 // number of sessions that ended because the node hosting their transient queues was gone
+	over      uint64            // number of sessions that ended because the node hosting their transient queues was gone
+	restarts  map[uint64]uint64 // by group, the number of sessions that ended because it was unlisted
 	deletions pendingDeletions
 }
 
@@ -140,6 +143,7 @@ func New(cfg Config) *Edge {
 		publishing:  newPublishMemory(cfg.Memory),
 		cfg:         cfg,
 		logger:      cfg.Logger,
+		restarts:    make(map[uint64]uint64),
 		targets:     make(map[queue.ID]Target),
 		detours:     make(map[queue.ID]*detour),
 		resends:     make(map[queue.ID]resend),

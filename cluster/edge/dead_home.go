@@ -2,6 +2,8 @@ package edge
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/leader"
 )
@@ -15,49 +17,47 @@ func (e *Edge) homeGone(t Target) bool {
 	return t.Group == 0 && home != e.cfg.Self && !e.cfg.HomeAlive(home)
 }
 
-// endGone closes the sessions and attachments for transient queues whose host process has exited. A session or attachment notices the exit
-// by itself only when it tries to connect, so an idle one would never be freed.
+// unlisted is Config.Unlisted for any target.
+func (c *Config) unlisted(t Target) (unlisted, empty bool) {
+	if t.Group == 0 || t.parked != 0 || c.Unlisted == nil {
+		return false, false
+	}
+	return c.Unlisted(t.Group)
+}
+
+// endGone closes the sessions and attachments of unlisted groups, and those for transient queues whose host process has exited. A session
+// or attachment notices the exit by itself only when it tries to connect, so an idle one would never be freed.
 func (e *Edge) endGone() {
-	var sessions []*session
-	var attachments []*attachment
 	e.mu.RLock()
-	for t, s := range e.sessions {
-		if t.Group == 0 {
-			sessions = append(sessions, s)
-		}
-	}
-	for t, a := range e.attachments {
-		if t.Group == 0 {
-			attachments = append(attachments, a)
-		}
-	}
+	sessions, attachments := slices.Collect(maps.Values(e.sessions)), slices.Collect(maps.Values(e.attachments))
 	e.mu.RUnlock()
 	for _, s := range sessions {
-		if e.homeGone(s.target) {
+		if unlisted, _ := e.cfg.unlisted(s.target); unlisted || e.homeGone(s.target) {
 			s.end()
 		}
 	}
 	for _, a := range attachments {
-		if e.homeGone(a.target) {
+		if unlisted, _ := e.cfg.unlisted(a.target); unlisted || e.homeGone(a.target) {
 			a.end()
 		}
 	}
 }
 
-// end closes s permanently because the host of its transient queues is gone. If the host reappears, the edge creates a new session.
+// end closes s permanently because its group or the host of its transient queues is gone. If that reappears, the edge creates a new session.
 func (s *session) end() {
 	e := s.e
 	e.mu.Lock()
 	if e.sessions[s.target] == s {
 		delete(e.sessions, s.target)
 		e.over++
+		e.restarts[s.target.Group]++
 	}
 	e.mu.Unlock()
 	s.stop()
 	s.abandon()
 }
 
-// end closes the attachment permanently and cancels its consumers, because the host of its transient queues is gone.
+// end closes the attachment permanently and cancels its consumers, because its group or the host of its transient queues is gone.
 func (a *attachment) end() {
 	e := a.e
 	e.mu.Lock()

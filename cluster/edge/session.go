@@ -74,6 +74,8 @@ func newSession(e *Edge, t Target) *session {
 		// late batches from the old session would make new ones look like duplicates. A new session starts when the host restarts (t.Epoch
 		// changes) or when the edge abandons a session (e.over changes).
 		id.Incarnation ^= (t.Epoch<<32 + e.over) * mix
+	} else {
+		id.Incarnation ^= (e.restarts[t.Group] << 16) * mix // a group that is listed again remembers the earlier session
 	}
 	if t.Moves {
 		id.Incarnation = ^id.Incarnation
@@ -132,7 +134,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, routes uint64, m *queu
 		s.mu.Unlock()
 		s.e.publishing.release(memory)
 		s.unconfirmed.release(size)
-		s.e.deletions.completeUnstored(r)
+		s.completeUnsent(r)
 		return nil
 	}
 	if len(s.receipts) == 0 {
@@ -458,6 +460,10 @@ func (s *session) abandon() {
 	lost, nowhere := s.flights, s.sealed
 	s.flights, s.sealed = nil, nil
 	s.mu.Unlock()
+	if s.target.Group != 0 && s.target.parked == 0 {
+		s.e.recent.CompareAndSwap(s, nil)
+		lost, nowhere = nil, append(lost, nowhere...)
+	}
 	for _, f := range lost {
 		s.release(f)
 		complete(f.receipts, nil, ErrLost)
@@ -465,7 +471,17 @@ func (s *session) abandon() {
 	for _, f := range nowhere {
 		s.release(f)
 		for _, r := range f.receipts {
-			s.e.deletions.completeUnstored(r)
+			s.completeUnsent(r)
 		}
 	}
+}
+
+// completeUnsent answers a message of an abandoned session. A queue may have left an unlisted group by a move, and then it still exists.
+func (s *session) completeUnsent(r confirm.Receipt) {
+	if s.target.Group == 0 || s.target.parked != 0 {
+		s.e.deletions.completeUnstored(r)
+		return
+	}
+	s.e.recent.CompareAndSwap(s, nil)
+	r.Notify(ErrUnanswered)
 }

@@ -30,6 +30,9 @@ func fromTxTarget(t queue.TxTarget) Target {
 func (e *Edge) step(ctx context.Context, t Target, c queue.Tx, part *txPart) (queue.TxResult, error) {
 	sent := false
 	for tries := 0; ; tries++ {
+		if _, empty := e.cfg.unlisted(t); empty && (c.Step == queue.TxAbort || c.Step == queue.TxFinish) {
+			return queue.TxResult{}, errHomeGone // the group had neither a decision nor a prepared part
+		}
 		node, err := e.leaderOf(ctx, t)
 		if err == nil && ctx.Err() == nil {
 			var result queue.TxResult

@@ -25,9 +25,9 @@ type RecoveryEpoch struct {
 	Number uint64
 	Heir   string // ServerID of the recovery source
 	Empty  bool   // whether the recovery source starts empty because no data survived
-	// Stamp is higher for a later recovery, or 0 if unknown. Number is too small to skip to the clock, so it repeats if the meta group goes
-	// back in time while a replica from the abandoned history is down.
-	Stamp uint64
+	// Stamp is higher for a later recovery, or 0 if unknown. Number is too small to skip to the clock, so it can repeat after a revert.
+	Stamp   uint64
+	Removed bool // whether the group was removed, so that no leader can authorize the deletion of a replica
 }
 
 // supersedes reports whether the replica on the given server, which has entered an epoch with this number and stamp, is stale. The number
@@ -200,7 +200,7 @@ func (g *Group) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableStore, corrupt bool) (isSource bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	switch {
-	case err != nil:
+	case err != nil || epoch.Removed:
 		return false, err
 	case !stale || epoch.Heir != h.cfg.Self:
 		return false, h.requestRemoval(ctx, id)

@@ -19,6 +19,7 @@ func TestSnapshotCarriesEveryField(t *testing.T) {
 	s.storePair(statefields.Filled[*pair.State]())
 	n, g, u := statefields.Filled[Node](), statefields.Filled[GroupInfo](), statefields.Filled[auth.User]()
 	s.nodes[n.ID], s.groups[g.ID], s.users[u.Name] = n, g, u
+	s.removed = []GroupInfo{g}
 	p, topic := statefields.Filled[auth.Permission](), statefields.Filled[auth.TopicPermission]()
 	s.permissions.put(permissionKey(p), p)
 	s.topics.put(topicKey(topic), topic)

@@ -1,10 +1,16 @@
 package meta
 
 import (
+	"context"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
+	pb "github.com/warrenmq/warren/proto"
 )
+
+// maxRemovedGroups limits how many removed groups are remembered. A node that has missed more removals adds such a group again.
+const maxRemovedGroups = 1024
 
 // GroupsInUse lists the groups that have a queue, an incoming move, MQTT state or orphans. Nothing may wait for any other group.
 // Such an empty group can still be finishing the work of a deleted queue, so a consistent copy includes it while it has a leader.
@@ -18,4 +24,77 @@ func (ls *localState) GroupsInUse() (list []GroupInfo) {
 func (s *state) inUse(g GroupInfo) bool {
 	return g.Orphans || s.topology.CountIn(g.ID) > 0 || s.mqtt.UsesGroup(g.ID) ||
 		slices.ContainsFunc(s.topology.MovingQueues(), func(q *topology.Queue) bool { return q.Move().To == g.ID })
+}
+
+// UnlistedGroups lists the groups that are being removed, and the latest removed ones.
+func (ls *localState) UnlistedGroups() (list []GroupInfo) {
+	ls.fsm.view(func(s *state) {
+		list = append(slices.DeleteFunc(s.groupsWithReplicas(), func(g GroupInfo) bool { return !g.Unlisted }), s.removed...)
+	})
+	return list
+}
+
+// RemoveGroup unlists a group, unless it is in use. See GroupInfo.EmptyAt, which is 0 for a group without a leader.
+func (ga *groupAdmin) RemoveGroup(ctx context.Context, group, emptyAt uint64) error {
+	if err := level.Require("removing a queue group", level.Seventh, ga.local.Level()); err != nil {
+		return err
+	}
+	return ga.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_RemoveGroup{RemoveGroup: &pb.MetaRemoveGroup{Group: group, EmptyAt: emptyAt}}})
+}
+
+// groupRemover is the part of the state machine that removes groups, and undoes that.
+type groupRemover struct{ *state }
+
+func (s groupRemover) remove(c *pb.MetaRemoveGroup) error {
+	g, known := s.groups[c.GetGroup()]
+	if err := level.Require("removing a queue group", level.Seventh, s.level); err != nil || !known || s.inUse(g) {
+		return err
+	}
+	g.Unlisted, g.EmptyAt = true, c.GetEmptyAt()
+	if s.groups[g.ID] = g; g.EmptyAt > 0 {
+		delete(s.groups, g.ID)
+		s.removed = append(slices.Clone(s.removed[max(len(s.removed)+1-maxRemovedGroups, 0):]), g)
+	}
+	return nil
+}
+
+func (s groupRemover) find(id uint64) (GroupInfo, bool) {
+	g, known := s.groups[id]
+	for i := 0; !known && id != 0 && i < len(s.removed); i++ {
+		if s.removed[i].ID == id {
+			return s.removed[i], true
+		}
+	}
+	return g, known
+}
+
+// relist undoes the removal of a group, if there was one.
+func (s groupRemover) relist(id uint64, eff *effects) {
+	g, _ := s.find(id)
+	if g.Unlisted {
+		g.Unlisted, g.EmptyAt, eff.groups = false, 0, true
+		s.groups[id], s.removed = g, slices.DeleteFunc(slices.Clone(s.removed), func(g GroupInfo) bool { return g.ID == id })
+	}
+}
+
+// relistFor relists each group that a declaration or a move had chosen just before the group's removal.
+func (s groupRemover) relistFor(changes []topology.Change, eff *effects) {
+	for i := range changes {
+		if c := &changes[i]; c.Queue != nil && c.Kind != topology.QueueRemoved {
+			if s.relist(c.Queue.Group, eff); c.Queue.Move().Active {
+				s.relist(c.Queue.Move().To, eff)
+			}
+		}
+	}
+}
+
+// groupsThatMatter returns the groups that the removal of a node must respect. It omits those that were created on demand, are not in
+// use, and have no majority, because their replicas can neither move nor be of use.
+func (nr *nodeRemover) groupsThatMatter(alive map[string]bool) (list []GroupInfo) {
+	nr.fsm.view(func(s *state) {
+		list = slices.DeleteFunc(s.sortedGroups(), func(g GroupInfo) bool {
+			return g.Size != nr.cfg.Replicas && !mostLive(g.Replicas, alive) && !s.inUse(g)
+		})
+	})
+	return list
 }

@@ -134,6 +134,7 @@ type view struct {
 	closed    bool // see pair.State.Closed
 	frozen    bool // see pair.State.Frozen
 	groups    []GroupInfo
+	all       []GroupInfo    // includes the unlisted groups that still have replicas
 	queues    map[uint64]int // number of queues in each group
 	retained  uint64         // the group that stores the retained MQTT messages
 	sizes     map[uint64]int // replica count requested by policy, for each group
@@ -160,7 +161,7 @@ func (t *leaderState) inspect(ctx context.Context) view {
 		if time.Since(t.census.taken) >= censusInterval {
 			t.census = takeCensus(s.topology)
 		}
-		v.census = t.census
+		v.census, v.all = t.census, s.groupsWithReplicas()
 		for _, g := range v.groups {
 			v.queues[g.ID] = s.topology.CountIn(g.ID)
 		}

@@ -34,16 +34,16 @@ func (ls *localState) WatchGroups(w func([]GroupInfo)) {
 // Groups lists the queue groups by id.
 func (ls *localState) Groups() []GroupInfo { return ls.fsm.groupList() }
 
-// Group finds a queue group.
+// Group finds a queue group, even an unlisted one.
 func (ls *localState) Group(id uint64) (g GroupInfo, ok bool) {
-	ls.fsm.view(func(s *state) { g, ok = s.groups[id] })
+	ls.fsm.view(func(s *state) { g, ok = groupRemover{s}.find(id) })
 	return g, ok
 }
 
 // existing returns the record of a queue group, or ErrNotFound if there is no such group.
 func (ls *localState) existing(id uint64) (GroupInfo, error) {
 	g, ok := ls.Group(id)
-	if !ok {
+	if !ok || g.Unlisted {
 		return g, fmt.Errorf("queue group %d: %w", id, ErrNotFound)
 	}
 	return g, nil
@@ -160,6 +160,9 @@ type GroupInfo struct {
 
 	// Orphans means that the group may have messages in orphaned queues, which the definitions do not show. Its leader reports that.
 	Orphans bool
+
+	Unlisted bool   // the group is being removed, so Groups omits it
+	EmptyAt  uint64 // the index in the group's log at which its leader has found it empty; until then 0, and its replicas must stay
 }
 
 // Hosts reports whether the node is a current or target replica.
@@ -170,11 +173,11 @@ func (g GroupInfo) Hosts(id string) bool {
 func groupToProto(g GroupInfo) *pb.MetaGroup {
 	return &pb.MetaGroup{Id: g.ID, Initial: g.Initial, Replicas: g.Replicas, Target: g.Target, Preferred: g.Preferred,
 		Size: uint32(g.Size), Term: g.Term, Index: g.Index, Life: g.Life, Heir: g.Heir, Empty: g.Empty, Chosen: g.Chosen, Origin: g.Origin,
-		RecoveryStamp: g.RecoveryStamp, Orphans: g.Orphans}
+		RecoveryStamp: g.RecoveryStamp, Orphans: g.Orphans, Unlisted: g.Unlisted, EmptyAt: g.EmptyAt}
 }
 
 func groupFromProto(p *pb.MetaGroup) GroupInfo {
 	return GroupInfo{ID: p.GetId(), Initial: p.GetInitial(), Replicas: p.GetReplicas(), Target: p.GetTarget(), Preferred: p.GetPreferred(),
 		Size: int(p.GetSize()), Term: p.GetTerm(), Index: p.GetIndex(), Life: p.GetLife(), Heir: p.GetHeir(), Empty: p.GetEmpty(), Chosen: p.GetChosen(),
-		Origin: p.GetOrigin(), RecoveryStamp: p.GetRecoveryStamp(), Orphans: p.GetOrphans()}
+		Origin: p.GetOrigin(), RecoveryStamp: p.GetRecoveryStamp(), Orphans: p.GetOrphans(), Unlisted: p.GetUnlisted(), EmptyAt: p.GetEmptyAt()}
 }

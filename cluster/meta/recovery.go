@@ -125,6 +125,8 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Recover
 			}
 		case e.State == "leader":
 			return r, ErrNotLost
+		case e.Last == 0 && g.Term > 0 && slices.Contains(g.Replicas, id) && gr.local.Level() >= level.Seventh:
+			r.Missing = append(r.Missing, id) // its disk or the meta group has gone back in time
 		case longer(e.Replica, most):
 			most, r.Heir, longest = e.Replica, id, []string{id}
 		case r.Heir != "" && !longer(most, e.Replica):
@@ -246,7 +248,7 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 // recoverLostGroups recovers the groups that have lost their majority to removed nodes, if that cannot lose anything more.
 func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 	var errs error
-	for _, g := range v.groups {
+	for _, g := range v.all {
 		left := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return slices.Contains(v.forgotten, id) })
 		// A node that is down may hold the only replica, which the meta group need not know of. Any replica may hold queues unknown to it.
 		down := slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] && (v.stores(g) || len(left) == 0 || g.Hosts(n.ID)) })
@@ -456,7 +458,7 @@ func (s *state) standAlone(c *pb.MetaStand) (r topology.Result, err error) {
 			return r, err
 		}
 	}
-	for _, g := range s.sortedGroups() {
+	for _, g := range s.groupsWithReplicas() {
 		epoch := max(g.Life, c.GetEpochs()[g.ID]) + 1
 		// Empty erases the local replica, which a meta group that has gone back in time may not list. A source without data starts empty anyway.
 		empty := !g.Hosts(c.GetServer()) && s.level < level.Seventh

@@ -115,7 +115,7 @@ func (nr *nodeRemover) FinishRetirement(ctx context.Context) (removed bool, err 
 	if slices.Contains(nr.local.Forgotten(), self) {
 		return true, nil
 	}
-	if n, _ := nr.local.Node(self); !n.Retiring || len(hosted(nr.local.Groups(), self)) > 0 ||
+	if n, _ := nr.local.Node(self); !n.Retiring || len(hosted(nr.groupsThatMatter(nr.cfg.living()), self)) > 0 ||
 		slices.Contains(nr.membership.Status().Voters, self) {
 		return false, nil
 	}
@@ -124,19 +124,28 @@ func (nr *nodeRemover) FinishRetirement(ctx context.Context) (removed bool, err 
 	if err != nil || resp.GetForgotten() {
 		return err == nil, err
 	}
-	err = nr.proposer.propose(ctx, retireCommand(self, pb.MetaRetire_FINISH)).err
+	err = nr.finish(ctx, self, nr.cfg.living())
 	return err == nil, err
+}
+
+// finish takes the last step of a removal. The state machine refuses that step while any listed group has a replica on the node.
+func (nr *nodeRemover) finish(ctx context.Context, id string, alive map[string]bool) error {
+	if len(hosted(nr.local.Groups(), id)) > 0 && len(hosted(nr.groupsThatMatter(alive), id)) == 0 {
+		return nr.forget(ctx, id)
+	}
+	return nr.proposer.propose(ctx, retireCommand(id, pb.MetaRetire_FINISH)).err
 }
 
 // finishRetirements forgets the retiring nodes that are down, once nothing depends on them.
 func (t *leaderState) finishRetirements(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		if !n.Retiring || v.alive[n.ID] || len(hosted(v.groups, n.ID)) > 0 || slices.Contains(t.membership.Status().Voters, n.ID) {
+		if !n.Retiring || v.alive[n.ID] || len(hosted(t.remover.groupsThatMatter(v.alive), n.ID)) > 0 ||
+			slices.Contains(t.membership.Status().Voters, n.ID) {
 			continue
 		}
 		t.log.Info("removing a retired node that is down", "node", n.ID)
-		errs = errors.Join(errs, t.proposer.propose(ctx, retireCommand(n.ID, pb.MetaRetire_FINISH)).err)
+		errs = errors.Join(errs, t.remover.finish(ctx, n.ID, v.alive))
 	}
 	return errs
 }
@@ -254,8 +263,9 @@ type Retirement struct {
 // running nodes have caught up. Groups without a majority are not waited for.
 func (nr *nodeRemover) Retirement(ctx context.Context, name string) (Retirement, error) {
 	v, status := view{alive: nr.cfg.living()}, nr.membership.Status()
+	v.groups = nr.groupsThatMatter(v.alive)
 	nr.fsm.view(func(s *state) {
-		v.nodes, v.groups, v.forgotten, v.level, v.sizes = s.sortedNodes(), s.sortedGroups(), s.forgotten, s.level, s.topology.GroupSizes()
+		v.nodes, v.forgotten, v.level, v.sizes = s.sortedNodes(), s.forgotten, s.level, s.topology.GroupSizes()
 		v.closed = s.pair.Closed
 	})
 	n, member := newest(v.nodes, name)

@@ -190,8 +190,11 @@ func (s *state) prepareSnapshot(definitions func() []byte) func() ([]byte, error
 	for _, n := range s.sortedNodes() {
 		p.Nodes = append(p.Nodes, nodeToProto(n))
 	}
-	for _, g := range s.sortedGroups() {
+	for _, g := range s.groupsWithReplicas() {
 		p.Groups = append(p.Groups, groupToProto(g))
+	}
+	for _, g := range s.removed {
+		p.RemovedGroups = append(p.RemovedGroups, groupToProto(g))
 	}
 	encodeMQTT := s.mqtt.PrepareSnapshot()
 	p = proto.CloneOf(p) // until here, p shares slices and maps with the state
@@ -251,6 +254,9 @@ func restoreState(b []byte, known uint64) (*state, error) {
 	}
 	for _, g := range p.GetGroups() {
 		s.groups[g.GetId()] = groupFromProto(g)
+	}
+	for _, g := range p.GetRemovedGroups() {
+		s.removed = append(s.removed, groupFromProto(g))
 	}
 	return s, errors.Join(s.restorePair(p.GetPair()), s.restoreLineage(p.GetLineage()))
 }

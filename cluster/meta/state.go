@@ -36,6 +36,7 @@ type state struct {
 	limits      map[string]map[string]int64 // limits by user; values are never modified in place
 	nodes       map[string]Node
 	groups      map[uint64]GroupInfo // values are never changed in place
+	removed     []GroupInfo          // the latest removed groups, oldest first; never changed in place
 	lastGroup   uint64
 	forgotten   []string // ServerIDs banned from rejoining, oldest first
 	level       uint64   // the enabled cluster level
@@ -156,6 +157,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 			if recordEvents != nil {
 				recordEvents(out)
 			}
+			groupRemover{s}.relistFor(out.result.Changes, &eff)
 			eff.addChanges(out.result.Changes)
 			eff.results = append(eff.results, commandResult{b.GetOrigin(), b.GetEpoch(), c.GetNumber(), out})
 		}
@@ -211,8 +213,13 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		eff.groups = true
 		return topology.Result{}, s.setReplicas(body.SetReplicas)
 	case *pb.MetaCommand_SetOrphans:
-		eff.groups = true
+		if eff.groups = true; body.SetOrphans.GetPresent() {
+			groupRemover{s}.relist(body.SetOrphans.GetGroup(), eff)
+		}
 		return topology.Result{}, s.setOrphans(body.SetOrphans)
+	case *pb.MetaCommand_RemoveGroup:
+		eff.groups = true
+		return topology.Result{}, groupRemover{s}.remove(body.RemoveGroup)
 	case *pb.MetaCommand_Stand:
 		eff.groups = true
 		return s.standAlone(body.Stand)
@@ -317,7 +324,7 @@ func (s *state) ensureGroups(c *pb.MetaEnsureGroups) error {
 		return fmt.Errorf("a queue group cannot have %d replicas", size)
 	}
 	for _, g := range s.groups {
-		if g.Preferred == c.GetNode() && g.Size == size {
+		if g.Preferred == c.GetNode() && g.Size == size && !g.Unlisted {
 			have++
 		}
 	}
@@ -361,8 +368,8 @@ func (s *state) setTarget(c *pb.MetaSetTarget) error {
 }
 
 func (s *state) setReplicas(c *pb.MetaSetReplicas) error {
-	g, known := s.groups[c.GetGroup()]
-	if !known && (s.level < level.Seventh || c.GetGroup() == 0) {
+	g, known := groupRemover{s}.find(c.GetGroup())
+	if g.EmptyAt > 0 || (!known && (s.level < level.Seventh || c.GetGroup() == 0)) {
 		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	}
 	if n := len(c.GetReplicas()); n == 0 || n > maxReported {
@@ -396,7 +403,13 @@ func (s *state) sortedNodes() []Node {
 	return sorted(s.nodes, byID)
 }
 
+// sortedGroups returns the listed groups.
 func (s *state) sortedGroups() []GroupInfo {
+	return slices.DeleteFunc(s.groupsWithReplicas(), func(g GroupInfo) bool { return g.Unlisted })
+}
+
+// groupsWithReplicas includes the unlisted groups that no leader has found empty yet.
+func (s *state) groupsWithReplicas() []GroupInfo {
 	return sorted(s.groups, func(a, b GroupInfo) int { return cmp.Compare(a.ID, b.ID) })
 }
 

@@ -168,6 +168,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		CutOff:     b.view.CutOffFrom,
 		CannotSend: b.view.CannotSendTo,
 		AnyGroup:   b.view.AnyLedGroup,
+		Unlisted:   b.view.Unlisted,
 		Caller:     adapt.Caller,
 		OnLoss:     losses.report,
 		Match:      management.MatchMessages,

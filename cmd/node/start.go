@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/datadir"
@@ -86,7 +88,7 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	if inMaintenance {
 		prepare = b.drainer.StayInMaintenance
 	}
-	if err := b.stores.BoundLoss(b.cluster.Meta.Groups()); err != nil {
+	if err := b.stores.BoundLoss(append(b.cluster.Meta.Groups(), b.cluster.Meta.UnlistedGroups()...)); err != nil {
 		return err
 	}
 	b.waitsFor("the import of definitions, by this node or another")
@@ -178,6 +180,10 @@ func (b *builder) startQueues(p *parts) {
 	groups.Stored = &cluster.StoredGroups{
 		IDs: b.log.Groups, Level: b.cluster.Meta.Level, Reverts: b.cluster.Reverts,
 		HasOrphans: b.cluster.Engines.HasOrphans, SetOrphans: b.cluster.Meta.SetOrphans,
+	}
+	groups.Removal = &cluster.GroupRemoval{
+		Meta: b.cluster.Meta, Engines: b.cluster.Engines, Alive: b.view.Alive, Replica: b.cluster.Transports.Replica,
+		Stable: func(id uint64) raft.StableStore { return b.disk.Stable.Stable(b.stores.HardState.Group(id)) },
 	}
 	p.start("groups", groups.Run)
 }

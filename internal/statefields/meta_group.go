@@ -4,12 +4,12 @@ package statefields
 var metaGroup = declarations{
 	"meta.state": {
 		stored("topology users permissions topics limits mqtt workers"),
-		stored("applied clusterID expect nodes groups lastGroup forgotten level imported sessions pair lineage").
+		stored("applied clusterID expect nodes groups removed lastGroup forgotten level imported sessions pair lineage").
 			notIn(Backup|Standby, "they describe this cluster and its nodes"),
 		local("known unsupported"),
 	},
 	"meta.Node":      {stored("ID Name Zone PeerAddr AMQPAddr Version Epoch Joined Since Ended Drained Level Retiring DeleteNonDurable")},
-	"meta.GroupInfo": {stored("ID Origin Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty RecoveryStamp Orphans")},
+	"meta.GroupInfo": {stored("ID Origin Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty RecoveryStamp Orphans Unlisted EmptyAt")},
 	"meta.session":   {stored("epoch floor done lastMQTT")},
 	"pair.State": {stored(`Version ID Role Generation Odd Peer URLs Shift UsedIDs LocalUsers MaxLag MaxLagSuspended Closed Frozen ClosedAt
 		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Former Progress`)},

@@ -38,7 +38,8 @@ type Store struct {
 func (s *Store) Enabled() bool { return s.Meta.Level() >= level.Fourth }
 
 // Place implements mqttstate.FlowStore. It tries the preferred group first, then groups led by this node, and then any group with a known
-// leader. It never chooses a group with fewer replicas than the default.
+// leader. It never chooses a group with fewer replicas than the default. Only the preferred group may have more, because flows keep a
+// group from being removed.
 func (s *Store) Place(preferred uint64) (group uint64, ok bool) {
 	var ledHere, ledElsewhere, others []uint64
 	for _, g := range s.Meta.Groups() {
@@ -47,6 +48,7 @@ func (s *Store) Place(preferred uint64) (group uint64, ok bool) {
 		case g.Size < s.Meta.Replicas():
 		case g.ID == preferred:
 			return g.ID, true
+		case g.Size > s.Meta.Replicas():
 		case leads:
 			ledHere = append(ledHere, g.ID)
 		case node != "":

@@ -49,7 +49,7 @@ func (a *Admin) inspect(ctx context.Context, find func(*topology.Topology) *topo
 		return nil, err
 	}
 	p.nodes, p.groups = a.Meta.Nodes(), a.Meta.Groups()
-	p.from, _ = p.group(p.queue.Group) // groups are never deleted
+	p.from, _ = p.group(p.queue.Group) // a group with a queue is listed
 	return p, nil
 }
 

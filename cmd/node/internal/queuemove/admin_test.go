@@ -30,7 +30,7 @@ func (g *groupTable) AddGroup(_ context.Context, set []string, size, _ int) erro
 	return nil
 }
 
-// Groups are never deleted, so moves must reuse them. Only --separate needs a second group of one size on a node.
+// Moves must reuse groups. Only --separate needs a second group of one size on a node.
 func TestMovesCreateAtMostTwoGroupsForEachNodeAndSize(t *testing.T) {
 	table := &groupTable{nodes: []string{"a", "b", "c"}}
 	a, rng := Admin{Meta: table, Nodes: downNode("")}, rand.New(rand.NewPCG(1, 2))

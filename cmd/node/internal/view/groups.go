@@ -26,7 +26,7 @@ func (v *View) Replicas(id uint64) []string {
 // RecoveryEpoch describes the latest forced recovery of a group.
 func (v *View) RecoveryEpoch(id uint64) group.RecoveryEpoch {
 	g, _ := v.c.Meta.Group(id)
-	return group.RecoveryEpoch{Number: g.Life, Heir: g.Heir, Empty: g.Empty, Stamp: g.RecoveryStamp}
+	return group.RecoveryEpoch{Number: g.Life, Heir: g.Heir, Empty: g.Empty, Stamp: g.RecoveryStamp, Removed: g.EmptyAt > 0}
 }
 
 // CanRebuild reports whether a group's other replicas are healthy enough to rebuild the local replica.
@@ -82,17 +82,24 @@ func (v *View) leaderOf(group uint64) string {
 	return v.Preferred(group)
 }
 
-// AnyLedGroup returns a queue group with a leader. It prefers groups led by this node.
-func (v *View) AnyLedGroup() (uint64, bool) {
-	if led := v.c.Engines.Led(); len(led) > 0 {
-		return led[0], true
-	}
+// Unlisted implements edge.Config.Unlisted.
+func (v *View) Unlisted(id uint64) (unlisted, empty bool) {
+	g, _ := v.c.Meta.Group(id)
+	return g.Unlisted, g.EmptyAt > 0
+}
+
+// AnyLedGroup returns a queue group of the default size that has a leader. It prefers groups led by this node.
+func (v *View) AnyLedGroup() (id uint64, ok bool) {
 	for _, g := range v.c.Meta.Groups() {
-		if leader, hosted := v.LeaderHere(g.ID); !hosted || leader != "" {
+		switch leader, hosted := v.LeaderHere(g.ID); {
+		case g.Size != v.c.Meta.Replicas():
+		case leader == v.c.Self.Node:
 			return g.ID, true
+		case !ok && (!hosted || leader != ""):
+			id, ok = g.ID, true
 		}
 	}
-	return 0, false
+	return id, ok
 }
 
 // RemoteLeaders finds the leader of each group without a local replica, by querying the group's replicas. A group is omitted if no replica

@@ -1,0 +1,174 @@
+//go:build system
+
+package sim
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// defaultGroups is the number of groups in a new cluster of three nodes.
+const defaultGroups = 12
+
+// awaitDefaultGroups waits until the running nodes list only the default groups, and have no other replica.
+func (c *Cluster) awaitDefaultGroups() {
+	c.Await(2*time.Minute, "only the default groups are left", func() bool {
+		time.Sleep(time.Second)
+		for _, m := range c.Machines {
+			if n := m.Node(); n != nil && (len(n.Status().Groups) != defaultGroups || len(n.Replicas()) != defaultGroups) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func (c *Cluster) awaitMessages(t *testing.T, m *Machine, queue, want string) {
+	t.Helper()
+	c.Await(2*time.Minute, "the queue has its messages", func() bool {
+		time.Sleep(time.Second)
+		r := m.request(http.MethodGet, "/api/warren/queues/%2F/"+queue+"/messages?limit=1", "")
+		return r.Code == http.StatusOK && strings.Contains(r.Body.String(), `"number"`)
+	})
+	if got := strings.ReplaceAll(c.Connect("browser", m).browsed(m, queue), mark(true), ""); got != want {
+		t.Errorf("the queue holds %q, want %q", got, want)
+	}
+}
+
+func TestEmptiedGroupsAreRemovedAlsoFromANodeThatReturnsLater(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m, late := c.Machines[0], c.Machines[2]
+		fillForMove(c, "q")
+		_, first := moveByRequest(t, c, "q", `{"node":"n1","replicas":1}`)
+		moveByRequest(t, c, "q", `{"node":"n2","replicas":2}`)
+		moveByRequest(t, c, "q", `{"node":"n1","replicas":3}`)
+		p := c.Publisher("p", m)
+		p.fillQueue("five", withReplicas(5), "1")
+		late.Kill()
+		p.Must(&wire.QueueDelete{Queue: "five"})
+		time.Sleep(time.Minute)
+		late.Start()
+		c.awaitDefaultGroups()
+		if _, again := moveByRequest(t, c, "q", `{"node":"n1","replicas":1}`); again.Group <= first.Group {
+			t.Errorf("the new group has the ID %d, and the removed one had %d", again.Group, first.Group)
+		}
+		c.awaitMessages(t, m, "q", "1 2 3 4 5")
+		if report := m.request(http.MethodGet, "/api/warren/stuck", "").Body.String(); strings.Contains(report, "disk_reverted") {
+			t.Errorf("a removal was taken for a revert: %s", report)
+		}
+	})
+}
+
+func TestAnEmptyGroupOnADeadNodeHoldsUpNothing(t *testing.T) {
+	for _, end := range []string{"returns", "is wiped", "is removed", "is removed at once"} {
+		t.Run("the node "+end, func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				m, dead := c.Machines[0], c.Machines[2]
+				fillForMove(c, "q")
+				p := c.Publisher("p", dead)
+				p.fillQueue("one", withReplicas(1), "1")
+				p.fillQueue("two", withReplicas(2), "1")
+				p.Must(&wire.QueueDelete{Queue: "one"})
+				p.Must(&wire.QueueDelete{Queue: "two"})
+				p.Abort()
+				mustCall(t, dead, http.MethodGet, "/api/health/checks/node-is-quorum-critical", "", http.StatusOK, nil)
+				dead.Kill()
+				if end == "is removed at once" { // the groups are still listed, as they always are below level 7
+					time.Sleep(6 * time.Second)
+					mustCall(t, m, http.MethodPut, removalOf(dead), "", http.StatusOK, nil)
+					c.Await(6*time.Second, "the node is removed", func() bool { return len(m.Node().Status().Nodes) == 2 })
+					c.awaitDefaultGroups()
+					return
+				}
+				c.Await(time.Minute, "the groups are unlisted", func() bool { return len(m.Node().Status().Groups) == defaultGroups })
+				wantBackup(t, takeBackup(m, "", nil), backupContents(t, takeBackup(c.Machines[1], "", nil)))
+				switch end {
+				case "is removed":
+					mustCall(t, m, http.MethodPut, removalOf(dead), "", http.StatusOK, nil)
+					c.Await(time.Minute, "the node is removed", func() bool { return len(m.Node().Status().Nodes) == 2 })
+				case "is wiped":
+					dead.Wipe()
+					fallthrough
+				default:
+					dead.Start()
+				}
+				c.awaitDefaultGroups()
+			})
+		})
+	}
+}
+
+// The source of a move is removed, and then disks go back to before the move.
+func TestAQueueSurvivesARevertToBeforeTheRemovalOfItsGroup(t *testing.T) {
+	for name, tc := range map[string]struct {
+		replicas int32
+		onlyMeta bool
+	}{
+		"the only replica": {1, false},
+		"both replicas":    {2, false},
+		"the meta group":   {1, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				m := c.Machines[2]
+				mustCall(t, m, http.MethodPut, "/api/warren/nodes/n3/maintenance", "", http.StatusNoContent, nil) // keeps the replicas off n3
+				p := c.Publisher("p", c.Machines[0])
+				p.fillQueue("q", withReplicas(tc.replicas), "1", "2")
+				p.fillQueue("other", withReplicas(3-tc.replicas), "1") // its group becomes the target
+				p.Abort()
+				mustCall(t, m, http.MethodDelete, "/api/warren/nodes/n3/maintenance", "", http.StatusNoContent, nil)
+				time.Sleep(5 * time.Second)
+				copies, groups := c.copyAllDisks(), len(m.Node().Status().Groups)
+				moveByRequest(t, c, "q", fmt.Sprintf(`{"node":"n1","replicas":%d}`, 3-tc.replicas))
+				c.Await(time.Minute, "the source is deleted", func() bool { return len(c.Machines[0].Node().Replicas()) == groups-1 })
+				time.Sleep(5 * time.Second)
+				if tc.onlyMeta {
+					c.revertMeta(t, copies)
+				} else {
+					for _, reverted := range c.Machines[:2] {
+						reverted.Kill()
+					}
+					for _, reverted := range c.Machines[:2] {
+						reverted.replaceDisk(copies[reverted])
+						reverted.Start()
+						time.Sleep(30 * time.Second)
+					}
+				}
+				c.awaitMessages(t, m, "q", "1 2")
+			})
+		})
+	}
+}
+
+func TestAnUnlistedGroupWithAnOrphanIsListedAgain(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m, holder := c.Machines[0], c.Machines[2]
+		p := c.Publisher("p", holder)
+		p.fillQueue("earlier", withReplicas(1), "0")
+		time.Sleep(3 * time.Second)
+		p.Must(&wire.QueueDelete{Queue: "earlier"})
+		copies := c.copyAllDisks()
+		p.fillQueue("payroll", withReplicas(1), "1", "2", "3")
+		p.Abort()
+		for _, m := range c.Machines {
+			m.Stop()
+		}
+		for m, d := range copies {
+			m.disk.stores["meta"] = d.stores["meta"]
+		}
+		m.Start()
+		c.Machines[1].Start()
+		awaitReadiness(t, m)
+		c.Await(time.Minute, "the group is unlisted", func() bool { return len(m.Node().Status().Groups) == defaultGroups })
+		holder.Start()
+		time.Sleep(time.Minute)
+		if report := m.request(http.MethodGet, "/api/warren/stuck", "").Body.String(); !strings.Contains(report, "payroll") {
+			t.Errorf("the orphan is not reported: %s", report)
+		}
+	})
+}
