@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/topology/internal/field"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -102,7 +103,7 @@ func (w *writer) value(v any) {
 		w.byte('F')
 		w.table(v)
 	default:
-		d, ok := asDecimal(v)
+		d, ok := field.AsDecimal(v)
 		if !ok {
 			panic(fmt.Sprintf("topology: argument of type %T", v))
 		}

@@ -131,7 +131,7 @@ func checkHistoryArguments(args Arguments) error {
 			return nil
 		}
 	}
-	return refuse(ErrPreconditionFailed, "Invalid argument %s, 'x-recent-history-length' must be a positive integer", term(v))
+	return refuse(ErrPreconditionFailed, "Invalid argument %s, 'x-recent-history-length' must be a positive integer", Term(v))
 }
 
 // checkBinding validates a binding against the rules of the source exchange's type (compatibility row F4).
@@ -184,10 +184,10 @@ func checkHeadersBinding(b *Binding) error {
 	}
 	if _, ok := match.(string); ok {
 		return refuse(ErrPreconditionFailed,
-			"Invalid x-match field value %s; expected all, any, all-with-x, or any-with-x", term(match))
+			"Invalid x-match field value %s; expected all, any, all-with-x, or any-with-x", Term(match))
 	}
 	return refuse(ErrPreconditionFailed,
-		"Invalid x-match field type %s (value %s); expected longstr", FieldType(match), term(match))
+		"Invalid x-match field type %s (value %s); expected longstr", FieldType(match), Term(match))
 }
 
 // checkWeight validates a binding key of a consistent-hash exchange. The key is a weight: the number of buckets on the hash ring.
@@ -195,7 +195,7 @@ func checkWeight(key string) error {
 	n, err := strconv.ParseInt(key, 10, 64)
 	switch {
 	case err != nil:
-		return refuse(ErrPreconditionFailed, "The binding key must be an integer: %s", term(key))
+		return refuse(ErrPreconditionFailed, "The binding key must be an integer: %s", Term(key))
 	case n < 1:
 		return refuse(ErrPreconditionFailed, "The binding key must be greater than 0")
 	case n > maxRingWeight:

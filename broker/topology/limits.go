@@ -107,7 +107,7 @@ func (t *Topology) setVHostLimits(c SetVHostLimits) (Result, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Limits)) {
 		if name != MaxQueues && name != MaxConnections && !slices.Contains(Quotas(), name) {
-			return Result{}, refuse(ErrPreconditionFailed, "Unrecognised terms [%s] in limits", term(name))
+			return Result{}, refuse(ErrPreconditionFailed, "Unrecognised terms [%s] in limits", Term(name))
 		}
 	}
 	if err := t.RequireQuotas(c.Limits); err != nil {

@@ -42,8 +42,8 @@ func TestFieldValuesAreFormattedAsErlangTerms(t *testing.T) {
 		if got := FieldType(tt.value); got != tt.kind {
 			t.Errorf("FieldType(%#v) = %q, want %q", tt.value, got, tt.kind)
 		}
-		if got := term(tt.value); got != tt.term {
-			t.Errorf("term(%#v) = %s, want %s", tt.value, got, tt.term)
+		if got := Term(tt.value); got != tt.term {
+			t.Errorf("Term(%#v) = %s, want %s", tt.value, got, tt.term)
 		}
 	}
 }
