@@ -1,17 +1,15 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
 // PlaceCopies returns a function that chooses this standby's groups for queues of the primary, whose definitions are t. The function
-// counts its own choices, because the queues are defined only afterward.
+// counts its own choices, because the queues are defined only afterward. It takes the replica count from Queue.Replicas, if that is set.
 //
 // Queues that share a group on the primary also share one here, so that a message for several of them is stored once. The primary's groups
 // are spread over all nodes whatever the leader locators, because no client has declared the queues here.
@@ -23,7 +21,7 @@ func (d *Definitions) PlaceCopies(ctx context.Context, t *topology.Topology) fun
 	placed, chosen := make(partitionCounts), make(map[origin]uint64)
 	return func(q *topology.Queue) (group uint64, err error) {
 		user, operator := t.QueuePolicies(q)
-		from := origin{q.Group, min(cmp.Or(policy.InitialSize(q.Arguments, user, operator), d.cfg.GroupSize), meta.MaxReplicas)}
+		from := origin{q.Group, d.replicaCount(q, user, operator)}
 		if group = chosen[from]; group == 0 {
 			group = d.groupOfCopies(t.QueuesIn(from.group), from.size)
 		}

@@ -271,6 +271,7 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 // place chooses the group or node that hosts a new queue. A durable queue goes to a replicated group, by default one that this node
 // leads. Other queues stay in this node's memory, unless ReplicateTransient applies.
 func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
+	defer func() { q.Replicas = 0 }() // the group has the count now, and older nodes cannot decode the field
 	if q.Exclusive || (!q.Durable && !d.cfg.ReplicateTransient) {
 		q.Home, q.HomeEpoch = d.cfg.Self.Node, d.cfg.Self.Epoch
 		return nil
@@ -291,13 +292,19 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int, partitions partitionCounts) {
 	d.View(func(t *topology.Topology) {
 		user, operator := firstPolicy(t, q, false), firstPolicy(t, q, true)
-		locator, size = policy.Locator(q.Arguments, user, nil), policy.InitialSize(q.Arguments, user, operator)
+		locator, size = policy.Locator(q.Arguments, user, nil), d.replicaCount(q, user, operator)
 		partitions = countPartitions(t, q)
 	})
 	if partitions != nil {
 		locator = cmp.Or(locator, "balanced")
 	}
-	return cmp.Or(locator, d.cfg.Locator), min(cmp.Or(size, d.cfg.GroupSize), meta.MaxReplicas), partitions
+	return cmp.Or(locator, d.cfg.Locator), size, partitions
+}
+
+// replicaCount returns the size of the group for a new queue with the given policies.
+func (d *Definitions) replicaCount(q *topology.Queue, user, operator *policy.Policy) int {
+	count := cmp.Or(q.Replicas, policy.InitialSize(q.Arguments, user, operator), d.cfg.GroupSize)
+	return min(max(count, policy.TargetSize(user, operator)), meta.MaxReplicas)
 }
 
 // firstPolicy returns the policy or operator policy that a queue will have once it is declared, or nil.
@@ -353,7 +360,7 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 		if anywhere || len(led) == 0 {
 			led = served
 		}
-		if group = choose(led, here, groups); group != 0 {
+		if group = choose(d.unreserved(led, groups), here, groups); group != 0 {
 			if anywhere || waited || !(first || ownIsNew) {
 				return group, nil
 			}

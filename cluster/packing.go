@@ -49,3 +49,19 @@ func (d *Definitions) packed(candidates, ledHere []uint64, groups []meta.GroupIn
 		return cmp.Or(cmp.Compare(led[x], led[y]), cmp.Compare(x, y), cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b))
 	})
 }
+
+// unreserved omits the groups that are meant for other queues: those with a pinned or separated queue, and those with added replicas. It
+// keeps them if there is no other candidate.
+func (d *Definitions) unreserved(candidates []uint64, groups []meta.GroupInfo) (free []uint64) {
+	d.View(func(t *topology.Topology) {
+		for _, g := range groups {
+			if slices.Contains(candidates, g.ID) && !t.Reserved(g.ID) && len(g.Target) <= g.Size {
+				free = append(free, g.ID)
+			}
+		}
+	})
+	if len(free) == 0 {
+		return candidates
+	}
+	return free
+}

@@ -143,6 +143,8 @@ type Config struct {
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
 	Removals    *removal.Record  // this node's record of recent removals; optional
+	// ExportedReplicas returns a function for one export, which gives the field "replicas" of a queue. It is optional.
+	ExportedReplicas func() func(*topology.Topology, *topology.Queue) int
 	// Unreplicated serves the backups of a fenced cluster's unreplicated messages. It is optional.
 	Unreplicated UnreplicatedFunc
 	// Engines returns this node's running engines by group, for message searches. It is optional.

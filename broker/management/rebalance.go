@@ -11,12 +11,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/moves"
 	"github.com/warrenmq/warren/broker/management/nodequery"
-	"github.com/warrenmq/warren/broker/management/spec"
-	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/moveplan"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -28,7 +28,8 @@ type rebalanceAPI struct {
 	nodes       api.NodeSet
 	replicas    Replicas
 	balancer    Balancer
-	queues      QueueBalancer // may be nil
+	queues      QueueBalancer     // may be nil
+	spreader    moveplan.Spreader // may be nil
 	local       Local
 	timeout     time.Duration
 	queueGroups *groupAPI
@@ -65,7 +66,7 @@ type GroupLoad struct {
 // rebalanceJSON is the outcome of a rebalance. Its counts include only the selected queues.
 type rebalanceJSON struct {
 	Complete     bool              `json:"complete"`
-	LargestGroup int               `json:"largest_group"` // number of queues in the largest group; the result can be uneven, because a group's queues move together
+	LargestGroup int               `json:"largest_group"` // number of queues in the largest group before the rebalance
 	Nodes        []leaderShareJSON `json:"nodes"`
 	Pending      []pendingMoveJSON `json:"pending"`
 
@@ -88,6 +89,7 @@ type pendingMoveJSON struct {
 	Leader string `json:"leader"` // "": none
 	Target string `json:"target"` // "" if no node is eligible to lead the group, in which case no transfer is pending
 	Reason string `json:"reason"`
+	Split  bool   `json:"split,omitempty"` // the queues move to another group, and this group keeps its leader
 }
 
 const (
@@ -98,58 +100,10 @@ const (
 	reportTime = 2500 * time.Millisecond
 )
 
-// queueSelection selects the replicated queues to rebalance.
-type queueSelection struct {
-	kind           string // a queue type, or "all"
-	vhosts, queues string // regular expressions
-	matches        func(*topology.Queue) bool
-}
-
-// everyQueue selects all replicated queues.
-func everyQueue() queueSelection {
-	return queueSelection{kind: "all", vhosts: ".*", queues: ".*", matches: func(*topology.Queue) bool { return true }}
-}
-
-func (x queueSelection) isEverything() bool {
-	return x.kind == "all" && x.vhosts == ".*" && x.queues == ".*"
-}
-
-// selectionIn reads the selection from a request body. Every key is optional.
-func selectionIn(f spec.Object) (x queueSelection, reason string) {
-	x = everyQueue()
-	for _, member := range []struct {
-		key   string
-		value *string
-	}{{"type", &x.kind}, {"vhost_pattern", &x.vhosts}, {"queue_pattern", &x.queues}} {
-		text, ok := f.OptionalString(member.key)
-		if !ok {
-			return x, member.key + " must be a string"
-		}
-		*member.value = cmp.Or(text, *member.value)
-	}
-	if !slices.Contains([]string{"all", "classic", "quorum", "stream"}, x.kind) {
-		return x, fmt.Sprintf("type %q is not supported; use all, classic, quorum or stream", x.kind)
-	}
-	vhosts, err := pattern.Compile(x.vhosts)
-	if err != nil {
-		return x, "vhost_pattern: " + err.Error()
-	}
-	queues, err := pattern.Compile(x.queues)
-	if err != nil {
-		return x, "queue_pattern: " + err.Error()
-	}
-	if kind := x.kind; !x.isEverything() {
-		x.matches = func(q *topology.Queue) bool {
-			return (kind == "all" || q.Type() == kind) && vhosts.Match(q.VHost) && queues.Match(q.Name)
-		}
-	}
-	return x, ""
-}
-
 // rebalanceAll serves RabbitMQ's rebalance route. Clients expect 204 even while leaders are still moving, so unfinished
 // groups are reported in Warning headers.
 func (s *rebalanceAPI) rebalanceAll(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	report, err := s.rebalance(r, everyQueue())
+	report, err := s.rebalance(r, moves.EveryQueue(), true)
 	if err != nil {
 		return api.Unavailable(err)
 	}
@@ -166,7 +120,7 @@ func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request,
 	if err != nil {
 		return err
 	}
-	x, reason := selectionIn(f)
+	x, reason := moves.SelectionIn(f)
 	pack, notBoolean := f.Bool("pack")
 	if reason = cmp.Or(reason, notBoolean); reason != "" {
 		return api.BadRequest(reason)
@@ -174,7 +128,7 @@ func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request,
 	var report rebalanceJSON
 	switch dryRun := dryrun.Active(r.Context()); {
 	case !pack && !dryRun:
-		report, err = s.rebalance(r, x)
+		report, err = s.rebalance(r, x, false)
 	case s.queues == nil:
 		return api.BadRequest("this server supports neither pack nor dry_run")
 	case pack:
@@ -188,13 +142,14 @@ func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request,
 	return api.Reply(w, report)
 }
 
-// rebalance distributes the leaders of the selected queues evenly. It waits until the transfers finish or the time runs out.
-func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, error) {
+// rebalance distributes the leaders of the selected queues evenly. It waits until the transfers finish or the time runs out. If the
+// client will not repeat its request, the remaining queues must move in the background.
+func (s *rebalanceAPI) rebalance(r *http.Request, x moves.Selection, background bool) (rebalanceJSON, error) {
 	ctx := r.Context()
 	waiting, cancel := context.WithTimeout(ctx, s.timeout-min(reportTime, s.timeout/2))
 	defer cancel()
 	loads, err := s.groupLoads(waiting, x)
-	if err == nil && x.isEverything() {
+	if err == nil && x.IsEverything() {
 		if err = s.replicas.Rebalance(ctx); err == nil && s.queues != nil {
 			err = s.queues.UnpinQueues(ctx)
 		}
@@ -206,11 +161,16 @@ func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJS
 	if err != nil {
 		return rebalanceJSON{}, err
 	}
-	s.audit.Record(r, "queues.rebalance", "type", x.kind, "vhosts", x.vhosts, "queues", x.queues)
+	s.audit.Record(r, "queues.rebalance", "type", x.Kind, "vhosts", x.VHosts, "queues", x.Queues)
+	request := moveplan.Spread{Selects: x.Selects, Leaders: targets}
+	if request.Deadline, _ = waiting.Deadline(); background && s.spreader != nil {
+		defer s.spreader.KeepSpreading(request)
+	}
 	for {
 		s.peers.Query(waiting, nodequery.Request{Kind: nodequery.Rebalance, Leaders: targets})
 		report := s.rebalanceReport(s.queueGroups.groupStatuses(s.queueGroups.clusterViews(ctx)), loads, targets)
 		if !slices.ContainsFunc(report.Pending, func(p pendingMoveJSON) bool { return p.Target != "" }) {
+			s.spread(ctx, request, &report)
 			return report, nil
 		}
 		if !wait.Sleep(waiting, rebalancePoll) {
@@ -219,8 +179,38 @@ func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJS
 	}
 }
 
+// spread moves single queues where whole groups have left the counts uneven, and adds the outcome to the report.
+func (s *rebalanceAPI) spread(ctx context.Context, request moveplan.Spread, report *rebalanceJSON) {
+	if s.spreader == nil {
+		return
+	}
+	shares, err := s.spreader.SpreadQueues(ctx, request)
+	for _, x := range shares {
+		report.shift(x.From, x.To, x.Moved)
+		p := pendingMoveJSON{x.Group, x.Left, x.From, x.To, "the queues are still moving to " + x.To, true}
+		if err != nil {
+			p.Target, p.Reason = "", err.Error()
+		}
+		if x.Left > 0 {
+			report.Pending, report.Complete = append(report.Pending, p), false
+		}
+	}
+}
+
+// shift counts queues for another leader.
+func (r *rebalanceJSON) shift(from, to string, queues int) {
+	for i, n := range r.Nodes {
+		if n.Name == from {
+			r.Nodes[i].Queues -= queues
+		}
+		if n.Name == to {
+			r.Nodes[i].Queues += queues
+		}
+	}
+}
+
 // groupLoads finds the leader of every group and counts its selected queues.
-func (s *rebalanceAPI) groupLoads(ctx context.Context, x queueSelection) (map[uint64]GroupLoad, error) {
+func (s *rebalanceAPI) groupLoads(ctx context.Context, x moves.Selection) (map[uint64]GroupLoad, error) {
 	barrier, cancel := context.WithTimeout(ctx, api.CatchUpTime)
 	defer cancel()
 	if err := s.defs.Current(barrier); err != nil {
@@ -230,7 +220,7 @@ func (s *rebalanceAPI) groupLoads(ctx context.Context, x queueSelection) (map[ui
 	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
 			for _, q := range t.Queues(vhost) {
-				if q.Group != 0 && x.matches(q) {
+				if q.Group != 0 && x.Selects(q.VHost, q.Name, q.Type()) {
 					selected[q.Group]++
 				}
 			}
@@ -261,7 +251,7 @@ func (s *rebalanceAPI) rebalanceReport(groups []groupJSON, loads map[uint64]Grou
 		report.LargestGroup = max(report.LargestGroup, load.Selected)
 		target := targets[g.ID]
 		if (target != "" && target != g.Leader) || (target == "" && load.Selected > 0) {
-			report.Pending = append(report.Pending, pendingMoveJSON{g.ID, load.Selected, g.Leader, target, whyPending(&g, target)})
+			report.Pending = append(report.Pending, pendingMoveJSON{g.ID, load.Selected, g.Leader, target, whyPending(&g, target), false})
 		}
 	}
 	for _, name := range s.nodes.Names() {

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/internal/moves"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/moveplan"
 )
 
 // QueueBalancer is the optional part of a Balancer that serves the options of a rebalance.
@@ -32,39 +34,37 @@ type queueToMoveJSON struct {
 	To    uint64 `json:"to_group"`
 }
 
-// preview reports the counts that a rebalance would reach. The groups whose leader would change are pending.
-func (s *rebalanceAPI) preview(ctx context.Context, x queueSelection) (rebalanceJSON, error) {
+// preview reports the counts that a rebalance would reach. The groups and queues whose leader would change are pending.
+func (s *rebalanceAPI) preview(ctx context.Context, x moves.Selection) (rebalanceJSON, error) {
 	loads, err := s.groupLoads(ctx, x)
 	if err != nil {
 		return rebalanceJSON{}, err
 	}
-	targets := s.queues.PreviewLeaders(loads, x.isEverything())
+	targets := s.queues.PreviewLeaders(loads, x.IsEverything())
 	report := s.rebalanceReport(s.queueGroups.groupStatuses(s.queueGroups.clusterViews(ctx)), loads, targets)
-	change := make(map[string]int)
+	s.spread(ctx, moveplan.Spread{Selects: x.Selects, Leaders: targets, DryRun: true, Unpinned: x.IsEverything()}, &report)
 	for i, p := range report.Pending {
 		if p.Target != "" {
-			change[p.Leader] -= p.Queues
-			change[p.Target] += p.Queues
+			report.shift(p.Leader, p.Target, p.Queues)
 			report.Pending[i].Reason = "this is a dry run"
 		}
-	}
-	for i, n := range report.Nodes {
-		report.Nodes[i].Queues += change[n.Name]
 	}
 	return report, nil
 }
 
 // pack gathers the selected queues of each node in few groups. It waits until they have moved or the time runs out.
-func (s *rebalanceAPI) pack(r *http.Request, x queueSelection, dryRun bool) (rebalanceJSON, error) {
+func (s *rebalanceAPI) pack(r *http.Request, x moves.Selection, dryRun bool) (rebalanceJSON, error) {
 	ctx, deadline := r.Context(), time.Now().Add(s.timeout-min(reportTime, s.timeout/2))
 	loads, err := s.groupLoads(ctx, x)
 	if err != nil {
 		return rebalanceJSON{}, err
 	}
-	targets, err := s.queues.PlanPacking(ctx, func(q *topology.Queue) bool { return x.isEverything() || (x.matches(q) && !q.Move().Pinned) })
+	targets, err := s.queues.PlanPacking(ctx, func(q *topology.Queue) bool {
+		return x.IsEverything() || (x.Selects(q.VHost, q.Name, q.Type()) && !q.Move().Pinned)
+	})
 	if err == nil && !dryRun {
-		s.audit.Record(r, "queues.rebalance", "type", x.kind, "vhosts", x.vhosts, "queues", x.queues, "pack", true)
-		if x.isEverything() {
+		s.audit.Record(r, "queues.rebalance", "type", x.Kind, "vhosts", x.VHosts, "queues", x.Queues, "pack", true)
+		if x.IsEverything() {
 			err = s.queues.UnpinQueues(ctx)
 		}
 		if err == nil {

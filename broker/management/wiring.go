@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/optional/tunnel"
+	"github.com/warrenmq/warren/internal/moveplan"
 )
 
 // wire registers the routes of all resources.
@@ -58,11 +59,11 @@ func (s *Server) assemble() []api.Route {
 	s.links = &links.API{Defs: defs, Audit: s.audit, Peers: peers, Workers: cfg.Workers, Params: params}
 	exporter := &transfer.Export{
 		Defs: defs, Version: cfg.Version, RabbitMQVersion: cfg.RabbitMQVersion, Users: users,
-		Permissions: permissions, Globals: globals,
+		Permissions: permissions, Globals: globals, Replicas: cfg.ExportedReplicas,
 	}
 	s.importer = &transfer.Import{
 		Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords,
-		MaxBodyBytes: cfg.MaxBodyBytes, Memory: s.gate.Memory, Logger: cfg.Logger,
+		MaxBodyBytes: cfg.MaxBodyBytes, Memory: s.gate.Memory, Logger: cfg.Logger, Nodes: cfg.Nodes,
 	}
 	s.queues = &queueAPI{
 		defs: defs, audit: s.audit, peers: peers, placeOf: cfg.Queues.Place, timeout: cfg.Timeout,
@@ -166,6 +167,7 @@ func (s *Server) wireCluster(defs api.Catalog, peers nodequery.Client) {
 		balancer: cfg.Balancer, local: cfg.Local, timeout: cfg.Timeout, queueGroups: s.queueGroups,
 	}
 	s.rebalancer.queues, _ = cfg.Balancer.(QueueBalancer)
+	s.rebalancer.spreader, _ = cfg.Balancer.(moveplan.Spreader)
 	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
 	s.stuck.outcomes = outcomeSource{defs: defs, peers: peers, observer: cfg.Observer, stats: cfg.Core.Stats, lags: cfg.Streams.Lags, links: s.links.Statuses}
 }

@@ -334,6 +334,7 @@ func (w *writer) queue(q *Queue) {
 	w.string(q.Name)
 	w.bool(q.Durable)
 	w.bool(q.Exclusive)
+	w.buf[len(w.buf)-1] |= byte(q.Replicas << 1) // the flags have no bit left
 	w.queueFlags(q)
 	w.table(q.Arguments)
 	w.uint(q.Group)
@@ -346,7 +347,9 @@ func (w *writer) queue(q *Queue) {
 }
 
 func (r *reader) queue(vhost string) Queue {
-	q := Queue{VHost: vhost, ID: r.id(), Name: r.string(), Durable: r.bool(), Exclusive: r.bool()}
+	q := Queue{VHost: vhost, ID: r.id(), Name: r.string(), Durable: r.bool()}
+	shared := r.byte()
+	q.Exclusive, q.Replicas = shared&1 != 0, int(shared>>1)
 	r.queueFlags(&q)
 	q.Arguments, q.Group = r.table(0), r.uint(math.MaxUint64)
 	q.Home, q.HomeEpoch = r.string(), r.uint(math.MaxUint64)

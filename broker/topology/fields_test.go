@@ -45,6 +45,11 @@ func rareDefinitions(t *testing.T) *Topology {
 	if _, err := top.ApplyMirror(encodeStep(setAside{1, "aside"})); err != nil {
 		t.Fatal(err)
 	}
+	resized := *top.QueueByID(2)
+	resized.Replicas = 5
+	if _, err := top.ApplyMirror(encodeStep(putQueue{resized})); err != nil {
+		t.Fatal(err)
+	}
 	skipBy(top, 10)
 	if _, err := top.Apply(RecoverQueue{Queue{ID: 5, VHost: "/", Name: "recovered", Group: 1}}); err != nil {
 		t.Fatal(err)

@@ -239,6 +239,8 @@ func (t *Topology) checkCopiedQueue(q *Queue) (err error) {
 	switch {
 	case q.ID == 0 || q.ID > maxCounter || q.Name == "" || len(q.Name) > maxName:
 		return cannotMirror(r, "its ID or name is invalid")
+	case q.Replicas > 0 && t.level < level.Seventh:
+		return cannotMirror(r, "its replica count needs cluster level 7")
 	case q.Hidden() || !q.Copied() || q.Home != "" || q.Owner != "":
 		return cannotMirror(r, "it is not an ordinary replicated queue")
 	}
@@ -278,7 +280,7 @@ func (s setAside) apply(t *Topology) ([]Change, error) {
 	}
 	q := &Queue{
 		ID: old.ID, VHost: old.VHost, Name: s.name, Durable: true, Arguments: t.asideArguments(old), Group: old.Group, User: old.User,
-		Paused: old.Paused, sinceLevel3: true, sinceLevel4: true, aside: true, move: old.move,
+		Paused: old.Paused, sinceLevel3: true, sinceLevel4: true, aside: true, move: old.move, Replicas: old.Replicas,
 	}
 	bindings := slices.Collect(v.bindings.to(end{old.Name, false}))
 	changes, err := dropQueue{s.id}.apply(t)

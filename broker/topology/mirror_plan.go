@@ -31,6 +31,8 @@ type MirrorOptions struct {
 	Remove bool
 	// Place chooses the standby's group for a new queue. The argument belongs to the primary's definitions.
 	Place func(*Queue) (group uint64, err error)
+	// Replicas, if set, returns Queue.Replicas for the copy, in the given group, of a queue of the primary.
+	Replicas func(q *Queue, group uint64) int
 	// Risky, if set, is called if the plan cannot postpone a change that could lose a message, because the earlier settings could too.
 	Risky func()
 }
@@ -301,11 +303,14 @@ func (p *mirrorPlan) putQueues() {
 		}
 		want, old := p.want.byID[id], p.have.byID[p.localID(id)]
 		q := *want
-		q.ID, q.Home, q.HomeEpoch, q.Owner, q.move = p.localID(id), "", 0, "", nil
+		q.ID, q.Home, q.HomeEpoch, q.Owner, q.move, q.Replicas = p.localID(id), "", 0, "", nil, 0
 		if old != nil {
-			q.Group, q.move = old.Group, old.move
+			q.Group, q.move, q.Replicas = old.Group, old.move, old.Replicas
 		} else {
 			q.Group, p.err = p.Place(want)
+		}
+		if p.Replicas != nil {
+			q.Replicas = p.Replicas(want, q.Group)
 		}
 		switch {
 		case old == nil && q.Hidden():

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -31,6 +32,11 @@ type QueueMove struct {
 	wasPinned bool // before the active move; a failure restores it
 }
 
+// Separated reports whether balancing has moved the queue away from a busy group or node. Release 0.5.0 records that only in the reason.
+func (m QueueMove) Separated() bool {
+	return m.Failure == "" && (strings.HasPrefix(m.Reason, "queue group ") || strings.HasPrefix(m.Reason, "node "))
+}
+
 // Move returns the queue's latest move.
 func (q *Queue) Move() QueueMove {
 	if q.move == nil {
@@ -40,7 +46,7 @@ func (q *Queue) Move() QueueMove {
 }
 
 // BeginMove starts a move of a replicated queue, which the leader of its group then carries out. The command only sets the pin if the
-// queue is already moving to that group, or if To equals From. See RequireMoving.
+// queue is already moving to that group, or if To equals From. The latter also clears Queue.Replicas, even for a stream. See RequireMoving.
 type BeginMove struct {
 	ID       queue.ID
 	From, To uint64
@@ -106,7 +112,7 @@ func (t *Topology) beginMove(c BeginMove) (Result, error) {
 	if q == nil {
 		return Result{}, refuse(ErrNotFound, "cannot move the queue with ID %d: it was deleted", c.ID)
 	}
-	if err := q.CheckMovable(); err != nil {
+	if err := q.CheckMovable(); err != nil && (q.Replicas == 0 || c.To != c.From) {
 		return Result{}, err
 	}
 	m, name := q.Move(), queueNamed(q.VHost, q.Name)
@@ -118,6 +124,12 @@ func (t *Topology) beginMove(c BeginMove) (Result, error) {
 		return Result{}, refuse(ErrPreconditionFailed, "%v is already moving to queue group %d; wait for that move, or cancel it", name, m.To)
 	case q.Group != c.From || c.To == 0:
 		return Result{}, refuse(ErrPreconditionFailed, "%v has just moved to queue group %d; try again", name, q.Group)
+	case c.To == c.From && q.Replicas > 0:
+		now := *q
+		now.Replicas, m.Pinned = 0, c.Pinned
+		q = t.setMove(&now, q.Group, m)
+		t.revisions++
+		return Result{Queue: q, Changes: []Change{{Kind: QueueChanged, VHost: q.VHost, Queue: q}}}, nil
 	case c.To == c.From:
 		m.Pinned = c.Pinned
 		return Result{Queue: t.setMove(q, q.Group, m)}, nil
@@ -193,6 +205,9 @@ func (t *Topology) setMove(old *Queue, group uint64, m QueueMove) *Queue {
 	now := *old
 	if now.Group, now.move = group, &m; m == (QueueMove{}) {
 		now.move = nil
+	}
+	if group != old.Group {
+		now.Replicas = 0
 	}
 	t.forget(old)
 	t.keep(t.vhosts[old.VHost], &now)

@@ -220,9 +220,12 @@ func (t *Topology) QueuePoliciesByName(vhost, name string) (user, operator *poli
 	return nil, nil
 }
 
-// GroupSizes maps each queue group to the replica count requested by policies. It omits a group if no policy requests a count.
+// GroupSizes maps each queue group to the replica count requested by policies or by Queue.Replicas. It omits a group without a request.
 func (t *Topology) GroupSizes() map[uint64]int {
 	sizes := make(map[uint64]int)
+	for _, q := range t.resizing {
+		sizes[q.Group] = max(sizes[q.Group], q.Replicas)
+	}
 	for _, v := range t.vhosts {
 		if !v.policies.hasKey(policy.TargetGroupSize) {
 			continue

@@ -22,7 +22,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 	}
 	q.Delays, q.Keeps = "", "" // only exchanges create hidden queues
 	q.Paused, q.sinceLevel3 = false, t.declarationLevel(c.Legacy) >= level.Third
-	q.aside, q.move = false, nil
+	q.aside, q.move, q.Replicas = false, nil, 0
 	q.sinceLevel4 = t.declarationLevel(c.Legacy) >= level.Fourth
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {

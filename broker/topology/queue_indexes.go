@@ -17,10 +17,14 @@ type queueIndexes struct {
 	owned  index // exclusive queues by owning connection
 	homes  index // transient queues by home node
 	groups index // replicated queues by their group
+
+	resizing map[queue.ID]*Queue // queues with a value in Replicas
+	apart    index               // pinned and separated queues, by the group that they are in or are moving to
 }
 
 func newQueueIndexes() queueIndexes {
-	return queueIndexes{make(map[queue.ID]*Queue), make(map[queue.ID]*Queue), make(map[queue.ID]*Queue), make(index), make(index), make(index)}
+	type byID = map[queue.ID]*Queue
+	return queueIndexes{byID{}, byID{}, byID{}, index{}, index{}, index{}, byID{}, index{}}
 }
 
 func (x *queueIndexes) index(q *Queue) {
@@ -31,6 +35,10 @@ func (x *queueIndexes) index(q *Queue) {
 	if q.move != nil && q.move.Active {
 		x.moving[q.ID] = q
 	}
+	if q.Replicas > 0 {
+		x.resizing[q.ID] = q
+	}
+	x.apart.add(apartKey(q), q)
 	x.owned.add(q.Owner, q)
 	x.homes.add(q.Home, q)
 	x.groups.add(groupKey(q.Group), q)
@@ -40,13 +48,29 @@ func (x *queueIndexes) unindex(q *Queue) {
 	delete(x.byID, q.ID)
 	delete(x.paused, q.ID)
 	delete(x.moving, q.ID)
+	delete(x.resizing, q.ID)
+	x.apart.remove(apartKey(q), q)
 	x.owned.remove(q.Owner, q)
 	x.homes.remove(q.Home, q)
 	x.groups.remove(groupKey(q.Group), q)
 }
 
 func (x *queueIndexes) cloneIndexes() *queueIndexes {
-	return &queueIndexes{maps.Clone(x.byID), maps.Clone(x.paused), maps.Clone(x.moving), x.owned.clone(), x.homes.clone(), x.groups.clone()}
+	return &queueIndexes{maps.Clone(x.byID), maps.Clone(x.paused), maps.Clone(x.moving), x.owned.clone(), x.homes.clone(), x.groups.clone(),
+		maps.Clone(x.resizing), x.apart.clone()}
+}
+
+// Reserved reports whether a queue was pinned to the group or separated into it. Other queues should avoid such a group.
+func (x *queueIndexes) Reserved(group uint64) bool { return len(x.apart[groupKey(group)]) > 0 }
+
+func apartKey(q *Queue) string {
+	switch m := q.Move(); {
+	case !m.Pinned && !m.Separated():
+		return ""
+	case m.Active:
+		return groupKey(m.To)
+	}
+	return groupKey(q.Group)
 }
 
 // index groups queues by a string key.

@@ -70,6 +70,9 @@ type Queue struct {
 	Owner       string // unique ID of the connection that owns an exclusive queue
 	User        string // the declaring user; "" if unknown
 	Paused      bool   // whether deliveries are paused; changed only by PauseQueue
+	// Replicas is the queue's replica count if its group has another one, and otherwise 0. Only a standby stores it, from level 7, and a move
+	// clears it. In a declaration, it overrides the arguments when the cluster chooses the group.
+	Replicas int
 
 	// A hidden queue belongs to an exchange. Clients cannot refer to a hidden queue, and Topology.Queues does not list it.
 	Delays string // name of the x-delayed-message exchange that owns this queue

@@ -135,18 +135,21 @@ func (ga *groupAdmin) Rebalance(ctx context.Context) error {
 }
 
 // exchange keeps leadership balanced when node "to" takes over group g. In return, g's current preferred leader takes over one of that
-// node's groups, an unpinned one if possible.
+// node's groups: an unpinned one if possible, and then the one with the fewest queues.
 func (ga *groupAdmin) exchange(ctx context.Context, g GroupInfo, to string) error {
 	if _, known := ga.local.Node(g.Preferred); !known {
 		return nil // the preferred leader was removed from the cluster
 	}
 	var given GroupInfo
-	for _, other := range ga.local.Groups() {
-		if other.ID != g.ID && other.Preferred == to && other.Size == g.Size && slices.Contains(other.Target, g.Preferred) &&
-			(given.ID == 0 || (given.Chosen && !other.Chosen)) {
-			given = other
+	ga.fsm.view(func(s *state) {
+		for _, other := range s.sortedGroups() {
+			fits := other.ID != g.ID && other.Preferred == to && other.Size == g.Size && slices.Contains(other.Target, g.Preferred)
+			emptier := other.Chosen == given.Chosen && s.topology.CountIn(other.ID) < s.topology.CountIn(given.ID)
+			if fits && (given.ID == 0 || emptier || (given.Chosen && !other.Chosen)) {
+				given = other
+			}
 		}
-	}
+	})
 	if given.ID == 0 {
 		return ErrNoExchange
 	}
@@ -272,10 +275,8 @@ type leaderPlan struct {
 }
 
 func (p *leaderPlan) spread() map[uint64]string {
-	var (
-		groups      []*GroupInfo
-		leaderships []placement.Leadership
-	)
+	var groups []*GroupInfo
+	var leaderships []placement.Leadership
 	for i, g := range p.groups {
 		if l, ok := p.leadership(g); ok {
 			groups, leaderships = append(groups, &p.groups[i]), append(leaderships, l)
@@ -328,10 +329,8 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 // because it ignores queue name patterns, groups with a non-default replica count, and the groups of unavailable nodes. pin simulates it,
 // and pins the leader of each group that it would move, if that group has selected queues.
 func (p *leaderPlan) pin() {
-	var (
-		infos  []*GroupInfo
-		groups []placement.Group
-	)
+	var infos []*GroupInfo
+	var groups []placement.Group
 	for i, g := range p.groups {
 		if g.Size == p.usualSize && p.hasMajority(g) {
 			groups = append(groups, placement.Group{ID: uint64(len(infos)), Replicas: g.Target, Preferred: g.Preferred, Queues: p.weights[g.ID], Chosen: p.pinned(g)})

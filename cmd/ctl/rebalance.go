@@ -31,6 +31,7 @@ type pendingMove struct {
 	Group          uint64
 	Queues         int
 	Target, Reason string // Target is the next leader, or "" if no move is expected to complete
+	Split          bool   // the queues would leave the group
 }
 
 func rebalanceCommand() *command {
@@ -45,8 +46,8 @@ func rebalanceCommand() *command {
 			f.BoolVar(&pack, "pack", false, "gather each node's queues in few queue groups, instead of moving leaders")
 		},
 		long: "The command waits for the leaders to move, then shows how many queues each node leads. " +
-			"The queue type and the patterns select the queues to balance and count. All queues in a queue group share one leader. " +
-			"As a result, the final counts can be uneven, and queues that you did not select can move too.\n\n" +
+			"The queue type and the patterns select the queues to balance and count. Whole queue groups move first, so queues that you did not select can move too. " +
+			"If the counts are still uneven, single queues move to other groups with their messages, and are not pinned. Streams move only with their group.\n\n" +
 			"With --pack, queues keep their leaders and move to shared groups, which makes a message for several of them cheaper. " +
 			"--dry-run shows the leaders or queues that would move.\n\n" +
 			"Rebalancing overrides `transfer_leadership` for the selected queues. Rebalancing all queues also unpins those that `move_queue` has moved. " +
@@ -176,7 +177,8 @@ func (r *rebalanced) notes() (notes []string) {
 		notes = slices.Insert(notes, 0, "Before: "+strings.Join(before, ", ")+".")
 	}
 	if r.Complete && len(counts) > 0 && slices.Max(counts)-slices.Min(counts) > 1 {
-		notes = append(notes, fmt.Sprintf("The counts differ because queues move in whole groups. The largest group has %d of these queues.", r.LargestGroup))
+		notes = append(notes, fmt.Sprintf("The counts differ because some queues move only in whole groups, such as streams and pinned queues. "+
+			"The largest group has %d of these queues.", r.LargestGroup))
 	}
 	return notes
 }

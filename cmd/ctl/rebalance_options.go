@@ -50,6 +50,8 @@ func previewRebalance(c *call, request map[string]any) error {
 	for _, p := range pending {
 		if p.Target == "" {
 			c.out.banner("Group %d (selected queues: %d) cannot move: %s.", p.Group, p.Queues, p.Reason)
+		} else if p.Split {
+			c.out.banner("%d of the queues in group %d would move to %s, with their messages.", p.Queues, p.Group, p.Target)
 		} else {
 			c.out.banner("Group %d (selected queues: %d) would move to %s.", p.Group, p.Queues, p.Target)
 		}

@@ -124,6 +124,7 @@ type builder struct {
 	moves         *queuemove.Admin
 	meter         *balancing.Meter
 	placing       balancing.Config
+	spreader      *balancing.Spreader
 	roles         *roles.Roles
 	finisher      *leftovers.Finisher
 	standbyAdmin  standbyOperator

@@ -18,10 +18,12 @@ func (b *builder) assembleBalancing() {
 			return member && !n.Retiring && b.view.Alive(id) && !b.view.CannotLead(id) && !b.view.Slow(id)
 		},
 	}
+	b.spreader = balancing.NewSpreader(b.placing)
 }
 
 func (b *builder) startBalancing(p *parts) {
 	p.start("replica policies", (&balancing.Grower{Config: b.placing}).Run)
+	p.start("rebalancing", b.spreader.Run)
 	if b.cfg.BalanceQueues {
 		p.start("queue balancing", (&balancing.Balancer{Config: b.placing}).Run)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/cmd/node/internal/settling"
 	"github.com/warrenmq/warren/internal/broker/optional/grants"
@@ -161,7 +162,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Nodes:    operator.Nodes{View: b.view, Name: c.Name, Meta: b.cluster.Meta, Roster: b.roster, NewGroups: newGroups, MaintainSelf: b.Maintain},
 		Queues:   operator.NewQueues(b.queues(), b.view),
 		Replicas: operator.Replicas{Meta: b.cluster.Meta, Transports: b.cluster.Transports},
-		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Packer: balancing.Packer{Config: b.placing}},
+		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Packer: balancing.Packer{Config: b.placing}, Spreader: b.spreader},
 		Core: core.Config{
 			Clock: b.clock.Now, Queues: b.queues(), Cleanup: b.definitions, Lease: b.cluster.Meta.Lease(), InDoubt: b.cluster.Meta.InDoubt,
 			Stats: &b.stats, Quotas: b.quotas.Limiter, Memory: b.memory.Budget, RelaxedRedeclare: c.RelaxedRedeclare,
@@ -175,8 +176,9 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Capture: capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		MaxEventStreams: c.httpConns.management / 2, // the other half stays free for requests
 		StandbyOperator: b.standbyAdmin, StandbyLink: b.roles, Unreplicated: b.unreplicated, Moves: b.moves,
-		Closed:    func() (string, []string) { return b.gate.Refusal(), b.gate.LocalUsers() },
-		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
+		ExportedReplicas: replicacount.Cluster{Meta: b.cluster.Meta}.Exported,
+		Closed:           func() (string, []string) { return b.gate.Refusal(), b.gate.LocalUsers() },
+		Passwords:        c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,
 		Version: c.Version, RabbitMQVersion: c.ProductVersion, ClusterName: c.ClusterName, Logger: b.cfg.Logger,
 	})

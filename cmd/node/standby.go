@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/definitions"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/follower"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/groups"
@@ -34,7 +35,9 @@ func (b *builder) assembleStandby() {
 	})
 	m.Watch(b.mover.Changed)
 	b.leading.Propose, b.leading.Reverts = leaders.Propose, b.cluster.Reverts
-	copies, parts := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory}), b.standbyParts(leaders)
+	counts := replicacount.Cluster{Meta: m}
+	copies := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory, Groups: counts.Groups})
+	parts := b.standbyParts(leaders)
 	rounds := source.New(source.Config{
 		Store: m.Pair(), Groups: leaders, Definitions: copies, Parts: parts, RecoveryEpochs: b.recoveryEpochs, Defined: b.isDefined,
 		MetaLineage: m.Mirror().Lineage, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
@@ -56,7 +59,7 @@ func (b *builder) assembleStandby() {
 		Checker: roles.Checker{
 			Health:     func(ctx context.Context) *health.Cluster { return b.management.Assess(ctx) },
 			NonDurable: pairedCluster{b, leaders}.nonDurable, User: m.User, DefaultPassword: b.cfg.First.Password,
-			LostQueues: pairedCluster{b, leaders}.lostQueues,
+			LostQueues: pairedCluster{b, leaders}.lostQueues, Nodes: counts.Nodes, QueuesAbove: counts.QueuesAbove,
 		},
 		Faults: func(ctx context.Context) string { return b.management.Assess(ctx).Faults() },
 		Handlers: map[string]roles.Handler{

@@ -119,11 +119,11 @@ func (d definition) String() string {
 
 // equal compares two definitions of one object. It ignores differences that are not real conflicts. A shovel or upstream may be paused on
 // one side only. A virtual host's limits only duplicate a parameter. An import may add x-queue-type, which duplicates "type". The fields
-// typed_arguments, legacy_arguments and declared_by can change when a client redeclares a queue.
+// typed_arguments, legacy_arguments and declared_by can change when a client redeclares a queue, and replicas when an operator moves it.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
 	for _, fields := range []map[string]any{a, b} {
-		for _, key := range []string{"paused", "typed_arguments", "legacy_arguments", "declared_by"} {
+		for _, key := range []string{"paused", "typed_arguments", "legacy_arguments", "declared_by", "replicas"} {
 			delete(fields, key)
 		}
 		if d.list == "vhosts" {

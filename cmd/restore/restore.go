@@ -144,6 +144,9 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	}
 	r.result.Skipped = p.complete
 	if r.DryRun {
+		if err := r.warnOfReplicas(ctx, &p); err != nil {
+			return nil, err
+		}
 		r.result.Definitions, r.result.Replaced = len(p.definitions)+len(p.bindings)+len(p.login), len(p.deletions)
 		r.result.AlreadyLoaded = r.alreadyLoaded()
 		if err := r.countDeleted(ctx, p.deletions); err != nil {

@@ -74,6 +74,7 @@ const (
 	SubjectHealth   = "health"   // of the standby
 	SubjectMessages = "messages" // that are not copied
 	SubjectLogins   = "logins"   // that would change
+	SubjectReplicas = "replicas" // that the standby cannot keep
 	SubjectLevel    = "level"    // whether the old primary can follow
 )
 

@@ -35,7 +35,7 @@ var metaGroup = declarations{
 		derived("queueIndexes used parameterKeys linkCount level"),
 		local("arguments revisions work prepared deletion appliedIndex announced closed"),
 	},
-	"topology.queueIndexes": {derived("byID paused moving owned homes groups")},
+	"topology.queueIndexes": {derived("byID paused moving owned homes groups resizing apart")},
 	"topology.skips":        {stored("revision usedIDs ranges recoveries")},
 	"topology.idRange":      {stored("first last")},
 	"topology.usage":        {derived("queues exchanges")},
@@ -50,6 +50,7 @@ var metaGroup = declarations{
 	"topology.Queue": {
 		stored("ID VHost Name Durable AutoDelete Arguments User Paused Delays Keeps sinceLevel3 sinceLevel4"),
 		stored("Group move").notIn(Backup|Standby, "each cluster places its own queues"),
+		stored("Replicas").notIn(Backup|Standby, "it is relative to this cluster's group; a backup and a standby carry the effective count"),
 		stored("Exclusive Owner Home HomeEpoch").notIn(Backup|Standby, "they tie a queue to a connection or a node of this cluster"),
 		stored("aside").notIn(Backup|Standby, "a standby sets it on a queue that its primary no longer has"),
 	},

@@ -5,6 +5,7 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -90,14 +91,14 @@ func TestRebalanceSpreadsQueuesDeclaredThroughOneNode(t *testing.T) {
 			declareThrough(c, c.Machines[0], "q", 18)
 			mustLead(t, c, "q", 0, 0, 18)
 			rebalanceAll(t, c.Machines[1])
-			mustKeepLeading(t, c, "q", 5, 5, 8)
+			mustKeepLeading(t, c, "q", 6, 6, 6)
 		}, spread)
 	})
 	t.Run("five nodes", func(t *testing.T) {
 		directed(t, func(t *testing.T, c *Cluster) {
 			declareThrough(c, c.Machines[0], "q", 18)
 			rebalanceAll(t, c.Machines[4])
-			mustKeepLeading(t, c, "q", 0, 4, 4, 5, 5)
+			mustKeepLeading(t, c, "q", 3, 3, 4, 4, 4)
 		}, fiveNodes, spread)
 	})
 }
@@ -195,4 +196,68 @@ func TestEveryNodeKnowsAllLeaders(t *testing.T) {
 			}
 		}
 	}, fiveNodes, spread)
+}
+
+func TestRebalanceMovesPackedQueuesAlsoToANewNode(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		declareThrough(c, m, "q", 12)
+		var report struct {
+			Complete bool
+			Nodes    []struct{ Queues int }
+		}
+		for _, body := range []string{`{"dry_run":true}`, ""} {
+			mustLead(t, c, "q", 0, 0, 12)
+			if mustCall(t, m, http.MethodPost, "/api/warren/rebalance", body, http.StatusOK, &report); fmt.Sprint(report.Nodes) != "[{4} {4} {4}]" {
+				t.Errorf("the report for %q is %+v", body, report)
+			}
+		}
+		mustCall(t, m, http.MethodPost, "/api/warren/rebalance", `{"pack":true,"queue_pattern":"^q"}`, http.StatusOK, nil)
+		mustKeepLeading(t, c, "q", 4, 4, 4)
+		if pinned := m.request(http.MethodGet, "/api/queues", "").Body.String(); strings.Contains(pinned, `"pinned":true`) {
+			t.Errorf("queues are pinned: %s", pinned)
+		}
+		c.Spare().Start()
+		time.Sleep(15 * time.Second)
+		rebalanceAll(t, m)
+		time.Sleep(15 * time.Second)
+		if _, led := groupsOfQueues(c); !slices.Equal(slices.Collect(maps.Values(led)), []int{3, 3, 3, 3}) {
+			t.Errorf("four nodes lead %v", led)
+		}
+	})
+}
+
+func TestRebalanceCreatesGroupsForOtherReplicaCounts(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		client := c.Publisher("client", c.Machines[0])
+		for _, name := range []string{"q0", "q1", "q2"} {
+			client.fillQueue(name, withOneReplica(), "1")
+		}
+		rebalanceAll(t, c.Machines[1])
+		awaitReplicaCounts(t, c.Machines[0], "q0:1 q1:1 q2:1")
+		mustLead(t, c, "q", 1, 1, 1)
+	})
+}
+
+func TestTransferOfLeadershipGivesTheEmptiestGroupInExchange(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		declareThrough(c, c.Machines[0], "qa", 2)
+		time.Sleep(10 * time.Second)
+		declareThrough(c, c.Machines[1], "qb", 3)
+		mustCall(t, c.Machines[0], http.MethodPut, "/api/queues/quorum/%2F/qa0/leader", `{"node":"n2"}`, http.StatusNoContent, nil)
+		time.Sleep(10 * time.Second)
+		mustLead(t, c, "q", 0, 0, 5)
+	})
+}
+
+func TestNewQueuesAvoidTheGroupOfAPinnedQueue(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		time.Sleep(10 * time.Second)
+		declareThrough(c, c.Machines[0], "pinned", 1)
+		mustMoveTo(t, c.Machines[1], "pinned0", "")
+		declareThrough(c, c.Machines[1], "new", 2)
+		if groups, _ := groupsOfQueues(c); groups["new0"] == groups["pinned0"] || groups["new0"] != groups["new1"] {
+			t.Errorf("the queues are in the groups %v", groups)
+		}
+	})
 }

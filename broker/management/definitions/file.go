@@ -164,7 +164,7 @@ var entryFields = map[string]string{
 	"parameters":        "name vhost component value paused",
 	"policies":          "name vhost pattern apply-to definition priority",
 	"exchanges":         "name vhost type durable auto_delete internal arguments typed_arguments legacy_arguments",
-	"queues":            "name vhost type durable auto_delete arguments typed_arguments legacy_arguments paused declared_by",
+	"queues":            "name vhost type durable auto_delete arguments typed_arguments legacy_arguments paused declared_by replicas",
 	"bindings":          "source vhost destination destination_type routing_key arguments properties_key typed_arguments reorder",
 }
 

@@ -58,6 +58,7 @@ type Config struct {
 	ServerNamed  bool   // imports server-named queues, which are otherwise ignored
 	// NoPolicyReview omits the warnings about the effect of policies on queues. Those effects are the same in RabbitMQ.
 	NoPolicyReview bool
+	Nodes          int // the cluster's size, for warnings about replica counts; 0 if unknown
 }
 
 // importer holds the state of one import.

@@ -19,6 +19,9 @@ const (
 	federationLinkPrefix = "federation: "
 )
 
+// maxReplicas is the size of the largest queue group.
+const maxReplicas = 7
+
 // reserved reports whether name is reserved for the broker. As in RabbitMQ, objects with such names are not imported.
 func reserved(name string) bool { return name == "" || strings.HasPrefix(name, "amq.") }
 
@@ -232,7 +235,17 @@ func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) 
 		}
 		q.User = name
 	}
+	if e.Object["replicas"] != nil {
+		count, ok := e.Int("replicas")
+		if !ok || count < 1 || count > maxReplicas {
+			return topology.Result{}, spec.Invalid(fmt.Sprintf("replicas must be a whole number from 1 to %d", maxReplicas))
+		}
+		q.Replicas = int(count)
+	}
 	result, err := i.applyAudited(ctx, topology.DeclareQueue{Queue: q, ServerNamed: reserved(q.Name), Legacy: legacy})
+	if nodes := i.cfg.Nodes; result.Created && nodes > 0 && q.Replicas > nodes {
+		i.warn(e, fmt.Sprintf("the cluster has only %d node(s) for its %d replicas; it grows when you add nodes", nodes, q.Replicas))
+	}
 	if err == nil && result.Created && paused {
 		_, err = i.cfg.Topology.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true})
 	}

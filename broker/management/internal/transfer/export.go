@@ -28,6 +28,7 @@ type Export struct {
 	Users           *accounts.Users
 	Permissions     *accounts.Permissions
 	Globals         *parameters.Globals
+	Replicas        func() func(*topology.Topology, *topology.Queue) int // see management.Config.ExportedReplicas
 }
 
 // Routes returns the route table.
@@ -66,6 +67,8 @@ type DefinitionsJSON struct {
 	// These fields appear only in the exact export format.
 	exclusiveQueues   []queueDefinition
 	exclusiveBindings []bindingDefinition
+
+	replicas func(*topology.Topology, *topology.Queue) int
 }
 
 type vhostDefinition struct {
@@ -95,6 +98,8 @@ type queueDefinition struct {
 	Durable    bool           `json:"durable"`
 	AutoDelete bool           `json:"auto_delete"`
 	Arguments  map[string]any `json:"arguments"`
+	// Replicas is set unless the queue has the default replica count. RabbitMQ ignores this field.
+	Replicas int `json:"replicas,omitempty"`
 
 	stored *topology.Queue
 }
@@ -156,10 +161,14 @@ func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api
 }
 
 func (s *Export) emptyDefinitions() DefinitionsJSON {
+	replicas := func(*topology.Topology, *topology.Queue) int { return 0 }
+	if s.Replicas != nil {
+		replicas = s.Replicas()
+	}
 	return DefinitionsJSON{
 		RabbitVersion: s.RabbitMQVersion, RabbitMQVersion: s.RabbitMQVersion, ProductName: "Warren", ProductVersion: s.Version,
 		Parameters: []parameterDefinition{}, Policies: []parameters.PolicyJSON{},
-		Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
+		Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{}, replicas: replicas,
 	}
 }
 
@@ -227,7 +236,7 @@ func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 			list = &d.exclusiveQueues
 		}
 		if !topology.IsReplyQueue(q.Name) {
-			*list = append(*list, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), q})
+			*list = append(*list, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), d.replicas(t, q), q})
 		}
 	}
 	for _, x := range t.Exchanges(vhost) {

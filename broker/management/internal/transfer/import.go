@@ -32,6 +32,7 @@ type Import struct {
 	MaxBodyBytes int64
 	Memory       api.Memory
 	Logger       *slog.Logger
+	Nodes        api.NodeSet
 }
 
 // Routes returns the route table.
@@ -148,7 +149,7 @@ func (s *Import) Limit(r *http.Request) int64 {
 func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, file []byte) (definitions.ImportReport, error) {
 	changes := s.Audit.BeginImport(c)
 	cfg.Topology, cfg.Users, cfg.Passwords = s.Defs.Definitions, s.Access, s.Passwords
-	cfg.Logger, cfg.Audit, cfg.User = s.Logger, changes.Add, c.User()
+	cfg.Logger, cfg.Audit, cfg.User, cfg.Nodes = s.Logger, changes.Add, c.User(), len(s.Nodes.Names())
 	report, err := definitions.Import(ctx, cfg, file)
 	changes.Flush()
 	attrs := []any{"vhost", cfg.VHost}

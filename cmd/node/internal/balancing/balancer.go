@@ -102,7 +102,7 @@ func (b *Balancer) queues(group uint64, loads map[queue.ID]float64) (queues []pl
 		for id, load := range loads {
 			if q := t.QueueByID(id); q != nil && q.Group == group {
 				_, resting := b.tried[id]
-				queues = append(queues, plan.Queue{ID: id, Load: load, Fixed: resting || q.Move().Pinned || q.CheckMovable() != nil})
+				queues = append(queues, plan.Queue{ID: id, Load: load, Fixed: resting || q.Move().Pinned || staysPut(q)})
 			}
 		}
 	})

@@ -2,8 +2,9 @@
 //
 //   - Meter measures the groups that its node leads.
 //   - Balancer runs on the meta leader, and moves queues off busy groups and nodes.
-//   - Grower runs on every node, and moves the queues that a policy gives more replicas.
+//   - Grower runs on every node, and moves the queues whose group lacks their replica count.
 //   - Packer serves `rebalance --pack`.
+//   - Spreader serves `rebalance`, after the leaders of whole groups have moved.
 //
 // Nothing here is stored. A new meta leader begins by measuring again.
 package balancing
@@ -21,7 +22,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 )
 
-// movesAtOnce is the number of active moves in the cluster at which Grower and Packer start no more.
+// movesAtOnce is the number of active moves in the cluster at which Grower, Packer and Spreader start no more.
 const movesAtOnce = 4
 
 var errClosed = errors.New("queues cannot move while the cluster is a standby or fenced; run the command on the primary")
@@ -33,7 +34,9 @@ type Meta interface {
 	Groups() []meta.GroupInfo
 	Nodes() []meta.Node
 	Leader() string
-	EnsureGroup(ctx context.Context, size int) error
+	PlaceGroup(leader string, size int) []string
+	AddGroup(ctx context.Context, replicas []string, size, known int) error
+	GrowGroup(ctx context.Context, group uint64, count int) error
 }
 
 // Config holds the dependencies of this package's types. All are required.
@@ -68,6 +71,15 @@ func (c *Config) accepts(g meta.GroupInfo) bool {
 	return len(g.Replicas) == len(g.Target) &&
 		!slices.ContainsFunc(g.Target, func(id string) bool { return !c.Fit(id) || !slices.Contains(g.Replicas, id) })
 }
+
+// addGroup gives a node one more group of the given size than it has in groups.
+func (c *Config) addGroup(ctx context.Context, groups []meta.GroupInfo, leader string, size int) error {
+	known := slices.DeleteFunc(slices.Clone(groups), func(g meta.GroupInfo) bool { return g.Preferred != leader || g.Size != size })
+	return c.Meta.AddGroup(ctx, c.Meta.PlaceGroup(leader, size), size, len(known))
+}
+
+// staysPut reports whether only an operator or the Grower may move a queue.
+func staysPut(q *topology.Queue) bool { return q.CheckMovable() != nil || q.Replicas > 0 }
 
 // describe returns a group without its load and queues.
 func (c *Config) describe(g meta.GroupInfo) plan.Group {

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 )
 
 const (
@@ -24,8 +25,9 @@ const (
 	growRetry = time.Minute
 )
 
-// Grower gives queues the replicas that target-group-size asks for, by moving them to larger groups. Each node moves the queues that it
-// leads, to groups that it leads, so the leaders stay where they are.
+// Grower gives queues the replicas that target-group-size asks for, by moving them to larger groups. After a promotion, it also moves
+// queues to groups of the size in Queue.Replicas, which can be smaller. Each node moves the queues that it leads, to groups that it leads,
+// so the leaders stay where they are.
 type Grower struct {
 	Config
 
@@ -37,16 +39,19 @@ type Grower struct {
 
 // attempt identifies a queue's move to a group with size replicas.
 type attempt struct {
-	queue queue.ID
-	size  int
+	id   queue.ID
+	size int
 }
 
-// shortQueue is a queue with too few replicas.
+// shortQueue is a queue whose group has the wrong size.
 type shortQueue struct {
 	attempt
 	placed int // the replicas that it has
-	move   topology.QueueMove
+	queue  *topology.Queue
 }
+
+// needs returns the number of replicas that a group must have to be worth the move.
+func (q shortQueue) needs() int { return min(q.size, q.placed+1) }
 
 // Run follows the policies until ctx ends.
 func (g *Grower) Run(ctx context.Context) error {
@@ -84,14 +89,14 @@ func (g *Grower) search() {
 // unchanged reports whether a queue and its policy are as the search has found them.
 func (g *Grower) unchanged(found shortQueue) (yes bool) {
 	g.Meta.View(func(t *topology.Topology) {
-		q := t.QueueByID(found.queue)
-		yes = q != nil && q.Move() == found.move && policySize(t, q) == found.size
+		q := t.QueueByID(found.id)
+		yes = q != nil && q.Move() == found.queue.Move() && q.Replicas == found.queue.Replicas && wantedSize(t, q) == found.size
 	})
 	return yes
 }
 
-func policySize(t *topology.Topology, q *topology.Queue) int {
-	return min(policy.TargetSize(t.QueuePolicies(q)), meta.MaxReplicas)
+func wantedSize(t *topology.Topology, q *topology.Queue) int {
+	return min(max(q.Replicas, policy.TargetSize(t.QueuePolicies(q))), meta.MaxReplicas)
 }
 
 func (g *Grower) step(ctx context.Context) {
@@ -109,23 +114,44 @@ func (g *Grower) step(ctx context.Context) {
 		if g.left = g.left[1:]; unready[[2]int{q.size, q.placed}] || !g.unchanged(q) {
 			continue
 		}
+		if q.queue.Stream() {
+			g.report(ctx, q, g.growStream(ctx, q))
+			continue
+		}
 		to, err := g.target(ctx, q)
 		if to == 0 {
 			unready[[2]int{q.size, q.placed}] = true
 		} else {
 			active++
-			err = g.Start(ctx, q.queue, to, fmt.Sprintf("a policy sets target-group-size to %d", q.size), q.move.Pinned)
+			reason := "a policy sets target-group-size to %d"
+			if q.size == q.queue.Replicas {
+				reason = "its replica count on the former primary was %d"
+			}
+			err = g.Start(ctx, q.id, to, fmt.Sprintf(reason, q.size), q.queue.Move().Pinned)
 		}
 		if to != 0 || err != nil {
-			g.tried[q.attempt] = time.Now()
-		}
-		if err != nil && ctx.Err() == nil {
-			g.Logger.Warn("cannot give a queue the replicas of its policy; will retry", "queue_id", q.queue, "target_group_size", q.size, "error", err)
+			g.report(ctx, q, err)
 		}
 	}
 }
 
-// short returns the queues of this node that would gain a replica by moving.
+// report records an attempt.
+func (g *Grower) report(ctx context.Context, q shortQueue, err error) {
+	if g.tried[q.attempt] = time.Now(); err != nil && ctx.Err() == nil {
+		g.Logger.Warn("cannot change the replica count of a queue; will retry", "queue_id", q.id, "target_group_size", q.size, "error", err)
+	}
+}
+
+// growStream grows the whole group, because a stream cannot move. Once the group is large enough, it clears Queue.Replicas.
+func (g *Grower) growStream(ctx context.Context, q shortQueue) error {
+	if q.placed < q.size {
+		return g.Meta.GrowGroup(ctx, q.queue.Group, q.size)
+	}
+	_, err := g.Meta.Apply(ctx, topology.BeginMove{ID: q.id, From: q.queue.Group, To: q.queue.Group})
+	return err
+}
+
+// short returns the queues of this node whose replica count can be corrected now.
 func (g *Grower) short() (found []shortQueue) {
 	var sizes map[uint64]int
 	if g.Meta.View(func(t *topology.Topology) { sizes = t.GroupSizes() }); len(sizes) == 0 {
@@ -139,14 +165,15 @@ func (g *Grower) short() (found []shortQueue) {
 	}
 	for _, from := range g.Meta.Groups() {
 		has := max(from.Size, len(from.Target))
-		if min(sizes[from.ID], meta.MaxReplicas) <= has || nodes <= len(from.Target) || !slices.Contains(led, from.ID) {
+		if sizes[from.ID] == 0 || !slices.Contains(led, from.ID) {
 			continue
 		}
 		g.Meta.View(func(t *topology.Topology) {
 			for _, q := range t.QueuesIn(from.ID) {
-				a := attempt{q.ID, policySize(t, q)}
-				if _, waits := g.tried[a]; a.size > has && !waits && !q.Move().Active && q.CheckMovable() == nil {
-					found = append(found, shortQueue{a, len(from.Target), q.Move()})
+				s := shortQueue{attempt{q.ID, wantedSize(t, q)}, len(from.Target), q}
+				wrong := q.Replicas > 0 || (s.size > has && q.CheckMovable() == nil)
+				if _, waits := g.tried[s.attempt]; wrong && !waits && !q.Move().Active && nodes >= s.needs() {
+					found = append(found, s)
 				}
 			}
 		})
@@ -156,23 +183,24 @@ func (g *Grower) short() (found []shortQueue) {
 
 // target returns a group for q, or 0 if none is ready. It creates one if this node has none of that size.
 func (g *Grower) target(ctx context.Context, q shortQueue) (uint64, error) {
-	groups := slices.DeleteFunc(slices.Clone(g.Meta.Groups()), func(to meta.GroupInfo) bool { return to.Size != q.size || to.Preferred != g.Self })
+	all := g.Meta.Groups()
+	groups := slices.DeleteFunc(slices.Clone(all), func(to meta.GroupInfo) bool {
+		return to.Size != q.size || len(to.Target) > q.size || to.Preferred != g.Self
+	})
 	if len(groups) == 0 {
-		return 0, g.Meta.EnsureGroup(ctx, q.size)
+		return 0, g.addGroup(ctx, all, g.Self, q.size)
 	}
 	led := g.Led()
 	groups = slices.DeleteFunc(groups, func(to meta.GroupInfo) bool {
-		return len(to.Target) <= q.placed || !g.accepts(to) || !slices.Contains(led, to.ID)
+		return len(to.Target) < q.needs() || !g.accepts(to) || !slices.Contains(led, to.ID)
 	})
 	if len(groups) == 0 {
 		return 0, nil
 	}
-	rank := make(map[uint64]int) // as for a new queue: the fullest group that has room, or else the emptiest
+	rank := make(map[uint64]int)
 	g.Meta.View(func(t *topology.Topology) {
 		for _, to := range groups {
-			if rank[to.ID] = t.CountIn(to.ID); rank[to.ID] < g.QueuesPerGroup {
-				rank[to.ID] = -rank[to.ID]
-			}
+			rank[to.ID] = plan.Rank(t.CountIn(to.ID), g.QueuesPerGroup, t.Reserved(to.ID))
 		}
 	})
 	return slices.MinFunc(groups, func(a, b meta.GroupInfo) int { return cmp.Compare(rank[a.ID], rank[b.ID]) }).ID, nil

@@ -1,6 +1,7 @@
 package balancing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ func (p Packer) PlanPacking(ctx context.Context, selected func(*topology.Queue) 
 				if q.Move().Active {
 					continue
 				}
-				g.Queues = append(g.Queues, plan.Queue{ID: q.ID, Fixed: !selected(q) || q.CheckMovable() != nil || t.Settings(q).Deduplication.Enabled()})
+				g.Queues = append(g.Queues, plan.Queue{ID: q.ID, Fixed: !selected(q) || staysPut(q) || t.Settings(q).Deduplication.Enabled()})
 			}
 		})
 		if !measured && len(g.Queues) > 0 {
@@ -88,40 +89,47 @@ func (p Packer) PlanPacking(ctx context.Context, selected func(*topology.Queue) 
 	return targets, nil
 }
 
-// Pack moves the queues to their targets, a few at a time, and deletes each from the map once it has arrived or no longer exists. It returns
-// when the map is empty, a move has failed or the deadline has passed. The moves that it has started then go on.
+// Pack moves the queues to their targets; see Config.move.
 func (p Packer) Pack(ctx context.Context, targets map[queue.ID]uint64, deadline time.Time) error {
+	return p.move(ctx, targets, plan.PackReason, deadline)
+}
+
+// move moves the queues to their targets, a few at a time, and deletes each from the map once it has arrived or no longer exists. It returns
+// the first failure, when it has tried all queues or the deadline has passed. The moves that it has started then go on.
+func (c *Config) move(ctx context.Context, targets map[queue.ID]uint64, reason string, deadline time.Time) (failure error) {
 	var started []queue.ID
 	waiting := slices.Sorted(maps.Keys(targets))
-	for len(targets) > 0 && time.Now().Before(deadline) {
-		active, err := p.moving()
-		for ; err == nil && active < movesAtOnce && len(waiting) > 0; active++ {
-			id := waiting[0]
-			waiting, started = waiting[1:], append(started, id)
-			if q := p.queue(id); q != nil && q.Group != targets[id] {
-				err = p.Start(ctx, id, targets[id], plan.PackReason, false)
-			}
-		}
+	for len(waiting)+len(started) > 0 && time.Now().Before(deadline) {
+		active, err := c.moving()
 		if err != nil {
 			return err
+		}
+		for ; active < movesAtOnce && len(waiting) > 0 && time.Now().Before(deadline); active, waiting = active+1, waiting[1:] {
+			id := waiting[0]
+			if q := c.queue(id); q != nil && q.Group != targets[id] {
+				failure = cmp.Or(failure, c.Start(ctx, id, targets[id], reason, false))
+			}
+			started = append(started, id)
 		}
 		if !wait.Sleep(ctx, packPoll) {
 			return ctx.Err()
 		}
-		for _, id := range started {
-			switch q := p.queue(id); {
-			case q == nil || q.Group == targets[id]:
+		started = slices.DeleteFunc(started, func(id queue.ID) bool {
+			q := c.queue(id)
+			if q == nil || q.Group == targets[id] {
 				delete(targets, id)
-			case !q.Move().Active:
-				return fmt.Errorf("queue '%s' in vhost '%s' has not moved: %s", q.Name, q.VHost, q.Move().Failure)
+				return true
 			}
-		}
-		started = slices.DeleteFunc(started, func(id queue.ID) bool { return targets[id] == 0 })
+			if !q.Move().Active && failure == nil {
+				failure = fmt.Errorf("queue '%s' in vhost '%s' has not moved: %s", q.Name, q.VHost, q.Move().Failure)
+			}
+			return !q.Move().Active
+		})
 	}
-	return nil
+	return failure
 }
 
-func (p Packer) queue(id queue.ID) (q *topology.Queue) {
-	p.Meta.View(func(t *topology.Topology) { q = t.QueueByID(id) })
+func (c *Config) queue(id queue.ID) (q *topology.Queue) {
+	c.Meta.View(func(t *topology.Topology) { q = t.QueueByID(id) })
 	return q
 }

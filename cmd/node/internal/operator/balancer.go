@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/moveplan"
 )
 
 // Balancer implements management.Balancer. It translates between node names and ServerIDs.
@@ -17,6 +18,7 @@ type Balancer struct {
 	Host *group.Host
 	View *view.View
 	balancing.Packer
+	moveplan.Spreader
 }
 
 var _ management.QueueBalancer = Balancer{}

@@ -50,6 +50,9 @@ func (a *Admin) inspect(ctx context.Context, find func(*topology.Topology) *topo
 	}
 	p.nodes, p.groups = a.Meta.Nodes(), a.Meta.Groups()
 	p.from, _ = p.group(p.queue.Group) // a group with a queue is listed
+	if n := p.queue.Replicas; n > 0 {  // the move must keep the queue's own count, and not that of its group
+		p.from.Size, p.from.Target = n, p.from.Target[:min(n, len(p.from.Target))]
+	}
 	return p, nil
 }
 

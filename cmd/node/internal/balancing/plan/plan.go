@@ -39,6 +39,7 @@ type Group struct {
 	Low, High float64
 	Pinned    bool // an operator has chosen the leader, so the queues stay on its node
 	Closed    bool // the group cannot take a queue now
+	Reserved  bool // see topology.Topology.Reserved
 	Count     int  // all of its queues, including those that Queues leaves out
 	Queues    []Queue
 }
@@ -46,11 +47,15 @@ type Group struct {
 // Replicas is a group's number of replicas. Queues move only between groups that are equal in this.
 type Replicas struct{ Requested, Placed int }
 
+// Count returns the number of replicas that the group is meant to have.
+func (r Replicas) Count() int { return max(r.Requested, r.Placed) }
+
 // Queue describes a queue of a Group.
 type Queue struct {
 	ID    queue.ID
 	Load  float64
 	Fixed bool // the queue must stay
+	Alone bool // the queue should share its group with few others
 }
 
 // Move sends a queue to another group.
@@ -94,6 +99,7 @@ func Next(groups []Group) (Move, bool) {
 		return Move{}, false
 	}
 	from, share := best.from, percent(best.queue.Load/best.from.High)
+	// topology.QueueMove.Separated knows the first words of both reasons.
 	reason := fmt.Sprintf("queue group %d stays %d%% busy, and the queue has %d%% of its traffic", from.ID, percent(from.Low), share)
 	if best.ofNode {
 		reason = fmt.Sprintf("node %s stays at %d%% of an even share of the load, and node %s has %d%%",

@@ -6,13 +6,16 @@ package definitions
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -39,6 +42,8 @@ type Config struct {
 	// Place is cluster.Definitions.PlaceCopies.
 	Place  func(context.Context, *topology.Topology) func(*topology.Queue) (group uint64, err error)
 	Memory *budget.Budget // may be nil
+	// Groups returns this cluster's queue groups, or nil below level 7, where replica counts are not copied. It may be nil.
+	Groups func() []meta.GroupInfo
 }
 
 // Copier implements round.Definitions.
@@ -54,10 +59,22 @@ type Copier struct {
 var _ round.Definitions = (*Copier)(nil)
 
 // New returns a Copier.
-func New(cfg Config) *Copier { return &Copier{cfg: cfg} }
+func New(cfg Config) *Copier {
+	if cfg.Groups == nil {
+		cfg.Groups = func() []meta.GroupInfo { return nil }
+	}
+	return &Copier{cfg: cfg}
+}
 
-// Revision implements round.Definitions.
-func (c *Copier) Revision() uint64 { return c.cfg.Store.Revision() }
+// Revision implements round.Definitions. It also changes with the replica count of a group, on which both an export and an import depend.
+func (c *Copier) Revision() uint64 {
+	return revisionOf(c.cfg.Store.Revision(), replicacount.Of(c.cfg.Groups()))
+}
+
+func revisionOf(stored uint64, counts replicacount.ByGroup) uint64 {
+	digest := sha256.Sum256(appendCounts(nil, counts))
+	return stored + binary.BigEndian.Uint64(digest[:])
+}
 
 // Export implements round.Definitions.
 func (c *Copier) Export(ctx context.Context) (round.Export, error) {
@@ -69,8 +86,15 @@ func (c *Copier) Export(ctx context.Context) (round.Export, error) {
 	if c.cached.Data == nil || c.revision != c.Revision() {
 		e := c.cfg.Store.Export()
 		data, counters := encode(e)
+		all, used := replicacount.Of(c.cfg.Groups()), make(replicacount.ByGroup) // an empty group must not change the digest
+		for _, group := range e.Groups {
+			used[group] = all[group]
+		}
+		if len(all) > 0 {
+			data = withCounts(data, used)
+		}
 		digest := sha256.Sum256(data[counters:])
-		c.cached, c.revision = round.Export{Data: data, Digest: hex.EncodeToString(digest[:]), Queues: e.Groups}, e.Revision
+		c.cached, c.revision = round.Export{Data: data, Digest: hex.EncodeToString(digest[:]), Queues: e.Groups}, revisionOf(e.Revision, all)
 		if c.account == nil {
 			c.account = c.cfg.Memory.Account(budget.Definitions, "")
 		}
@@ -91,7 +115,7 @@ func (c *Copier) Import(ctx context.Context, p pair.State, data []byte, remove b
 	account := c.cfg.Memory.Account(budget.Definitions, "")
 	defer account.Close()
 	account.Charge(need)
-	primary, access, err := decode(data)
+	primary, access, counts, err := decode(data)
 	if err != nil {
 		return false, err
 	}
@@ -104,7 +128,7 @@ func (c *Copier) Import(ctx context.Context, p pair.State, data []byte, remove b
 		return false, err
 	}
 	risky := false
-	batches, kept, err := c.plan(ctx, primary, topology.MirrorOptions{Shift: p.Shift, Remove: remove, Risky: func() { risky = true }})
+	batches, kept, err := c.plan(ctx, primary, counts, topology.MirrorOptions{Shift: p.Shift, Remove: remove, Risky: func() { risky = true }})
 	if err == nil && risky && !p.Progress.GivenUp {
 		return false, round.ErrRisky
 	}
@@ -118,12 +142,28 @@ func (c *Copier) Import(ctx context.Context, p pair.State, data []byte, remove b
 	return kept, store.ApplyAccess(ctx, p, access) // the permissions for new virtual hosts
 }
 
-func (c *Copier) plan(ctx context.Context, primary *topology.Topology, o topology.MirrorOptions) ([]topology.MirrorBatch, bool, error) {
+func (c *Copier) plan(ctx context.Context, primary *topology.Topology, counts replicacount.ByGroup,
+	o topology.MirrorOptions) ([]topology.MirrorBatch, bool, error) {
 	own, err := c.cfg.Store.Definitions()
 	if err != nil {
 		return nil, false, err
 	}
-	o.Place = c.cfg.Place(ctx, primary)
+	place := c.cfg.Place(ctx, primary)
+	o.Place = func(q *topology.Queue) (uint64, error) {
+		counted := *q
+		counted.Replicas = counts.Queue(primary, q)
+		return place(&counted)
+	}
+	if counts != nil && len(c.cfg.Groups()) > 0 {
+		// A copy cannot change its group before a promotion. Until then it records the count, and the placer grows its whole group.
+		o.Replicas = func(q *topology.Queue, group uint64) int {
+			count := counts.Queue(primary, q)
+			if slices.ContainsFunc(c.cfg.Groups(), func(g meta.GroupInfo) bool { return g.ID == group && g.Size == count && len(g.Target) <= count }) {
+				return 0
+			}
+			return count
+		}
+	}
 	batches, kept, err := topology.PlanMirror(own, primary, o)
 	if errors.Is(err, topology.ErrMirrorConflict) {
 		err = fmt.Errorf("%w: %w", round.ErrDiverged, err)

@@ -10,13 +10,15 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
 // version is the first byte of the data. The counters and the objects of the topology follow, each with its length, and then the lists of
 // users with their limits, permissions and topic permissions.
-const version = 1
+// In versionWithCounts, which a primary sends from level 7, the replica counts of the queues' groups come last.
+const version, versionWithCounts = 1, 2
 
 // encode returns the data, and the offset at which the counters end.
 func encode(e meta.Export) (data []byte, counters int) {
@@ -41,6 +43,27 @@ func encode(e meta.Export) (data []byte, counters int) {
 	}), counters
 }
 
+// withCounts turns the result of encode into versionWithCounts.
+func withCounts(data []byte, counts replicacount.ByGroup) []byte {
+	data[0] = versionWithCounts
+	return appendCounts(data, counts)
+}
+
+func appendCounts(dst []byte, counts replicacount.ByGroup) []byte {
+	return varint.AppendList(dst, slices.Sorted(maps.Keys(counts)), func(group *uint64, b []byte) []byte {
+		return varint.AppendUvarints(b, *group, uint64(counts[*group]))
+	})
+}
+
+func readCounts(r *varint.Reader) replicacount.ByGroup {
+	counts := make(replicacount.ByGroup)
+	for range r.Count(2) {
+		group := r.Uvarint()
+		counts[group] = int(min(r.Uvarint(), meta.MaxReplicas))
+	}
+	return counts
+}
+
 func appendBytes(dst, b []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 }
@@ -52,23 +75,25 @@ func appendTexts(dst []byte, texts ...string) []byte {
 	return dst
 }
 
-// decode reads untrusted data. The results do not refer to it.
-func decode(data []byte) (*topology.Topology, meta.Access, error) {
+// decode reads untrusted data. The results do not refer to it. The counts are nil if the primary has sent none.
+func decode(data []byte) (t *topology.Topology, access meta.Access, counts replicacount.ByGroup, err error) {
 	r := new(varint.NewReader(data))
-	if v := r.Byte(); !r.Failed() && v != version {
-		return nil, meta.Access{}, fmt.Errorf("%w: the definitions have format %d, but this node supports format %d; upgrade the standby",
-			round.ErrMalformed, v, version)
+	v := r.Byte()
+	if !r.Failed() && v != version && v != versionWithCounts {
+		return nil, access, nil, fmt.Errorf("%w: the definitions have format %d, but this node supports format %d; upgrade the standby",
+			round.ErrMalformed, v, versionWithCounts)
 	}
 	counters, objects := r.Bytes(), r.Bytes()
-	access := readAccess(r)
+	if access = readAccess(r); v == versionWithCounts {
+		counts = readCounts(r)
+	}
 	if !r.Done() {
-		return nil, meta.Access{}, fmt.Errorf("%w: the definitions are incomplete or have invalid users", round.ErrMalformed)
+		return nil, access, nil, fmt.Errorf("%w: the definitions are incomplete or have invalid users", round.ErrMalformed)
 	}
-	t, err := topology.RestoreTopology(slices.Concat(counters, objects))
-	if err != nil {
-		return nil, meta.Access{}, fmt.Errorf("%w: %w", round.ErrMalformed, err)
+	if t, err = topology.RestoreTopology(slices.Concat(counters, objects)); err != nil {
+		return nil, access, nil, fmt.Errorf("%w: %w", round.ErrMalformed, err)
 	}
-	return t, access, nil
+	return t, access, counts, nil
 }
 
 func readAccess(r *varint.Reader) meta.Access {

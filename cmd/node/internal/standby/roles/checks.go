@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/internal/health"
@@ -20,6 +21,10 @@ type Checker struct {
 	DefaultPassword string
 	// LostQueues returns the number of queues that have lost messages which a standby would keep. It may be nil.
 	LostQueues func(context.Context) (int, error)
+	// Nodes returns the cluster's size, or 0 if its level is too low to copy replica counts. It may be nil.
+	Nodes func() int
+	// QueuesAbove returns the quoted names of the queues with a higher replica count. It is required with Nodes.
+	QueuesAbove func(count int) []string
 }
 
 // NonDurable describes the queues that are not copied. It omits exclusive queues, which end with their connections anyway.
@@ -38,6 +43,7 @@ type uncopied struct {
 	Logins     map[string]login `json:"logins"` // of the pair's local users
 	// LostQueues is the result of Checker.LostQueues, or -1 if that has failed.
 	LostQueues int `json:"lost_queues,omitempty"`
+	Nodes      int `json:"nodes,omitempty"` // see Checker.Nodes
 }
 
 // login reveals nothing new to the standby, because a round's definitions contain all password hashes.
@@ -50,6 +56,9 @@ type login struct {
 // describeUncopied runs on the primary.
 func (c *Checker) describeUncopied(ctx context.Context, localUsers []string) *uncopied {
 	u := &uncopied{NonDurable: c.NonDurable(ctx), Logins: make(map[string]login)}
+	if c.Nodes != nil {
+		u.Nodes = c.Nodes()
+	}
 	if c.LostQueues != nil {
 		var err error
 		if u.LostQueues, err = c.LostQueues(ctx); err != nil {
@@ -114,7 +123,25 @@ func (c *Checker) checkUncopied(primary *uncopied, localUsers []string) []standb
 		checks = append(checks, check(standby.SubjectMessages, standby.CheckWarning, "The primary has lost messages of %d queue(s). "+
 			"Those that the standby has kept return with the switchover, and the old primary then needs follow --overwrite", n))
 	}
-	return append(checks, logins...)
+	return slices.Concat(checks, logins, c.checkReplicas(primary.Nodes))
+}
+
+// checkReplicas warns of the queues that a switchover would leave with fewer replicas.
+func (c *Checker) checkReplicas(primaryNodes int) []standby.Check {
+	const named = 5
+	if c.Nodes == nil {
+		return nil
+	}
+	nodes := c.Nodes()
+	if min(nodes, primaryNodes) == 0 {
+		return []standby.Check{check(standby.SubjectReplicas, standby.CheckUnknown, "Below cluster level 7, queues get the replica counts "+
+			"of their arguments and policies, even if an operator has changed them")}
+	}
+	if short := c.QueuesAbove(nodes); len(short) > 0 && primaryNodes > nodes {
+		return []standby.Check{check(standby.SubjectReplicas, standby.CheckWarning, "The standby has only %d node(s), so %d queue(s) have "+
+			"fewer replicas until you add nodes, such as %s", nodes, len(short), strings.Join(short[:min(len(short), named)], ", "))}
+	}
+	return nil
 }
 
 func (n *NonDurable) check() standby.Check {

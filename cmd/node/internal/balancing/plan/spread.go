@@ -1,0 +1,86 @@
+package plan
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// SpreadReason is the reason of every move of Spread.
+const SpreadReason = "an operator has asked to rebalance the queues"
+
+// Rank orders the groups that could take a queue, and the lowest is best. As for a new queue, that is the fullest group with fewer than
+// limit queues, or else the emptiest. Reserved groups come last.
+func Rank(count, limit int, reserved bool) int {
+	switch {
+	case reserved:
+		return math.MaxInt32/2 + count
+	case count < limit:
+		return -count
+	}
+	return count
+}
+
+// spreadNode is a node's share of the queues that Spread evens out.
+type spreadNode struct {
+	queues int
+	groups []*Group
+}
+
+// Spread returns the moves after which the nodes lead equal numbers of the listed queues, as far as the queues can move. Every queue keeps
+// its number of replicas.
+func Spread(groups []Group, limit int) (moves []Move) {
+	var nodes []*spreadNode
+	byName := make(map[string]*spreadNode)
+	for _, g := range groups {
+		if byName[g.Node] == nil {
+			nodes = append(nodes, new(spreadNode))
+			byName[g.Node] = nodes[len(nodes)-1]
+		}
+		n := byName[g.Node]
+		n.queues, n.groups = n.queues+len(g.Queues), append(n.groups, &g)
+		g.Queues = slices.DeleteFunc(slices.Clone(g.Queues), func(q Queue) bool { return q.Fixed })
+	}
+next:
+	for {
+		slices.SortStableFunc(nodes, func(a, b *spreadNode) int { return cmp.Compare(a.queues, b.queues) })
+		for _, from := range slices.Backward(nodes) {
+			for _, to := range nodes {
+				if m, ok := from.give(to, limit); ok {
+					moves = append(moves, m)
+					continue next
+				}
+			}
+		}
+		return moves
+	}
+}
+
+// give passes one queue to another node, if that makes their shares more even.
+func (n *spreadNode) give(other *spreadNode, limit int) (Move, bool) {
+	for _, from := range n.groups {
+		if len(from.Queues) == 0 || n.queues < other.queues+2 {
+			continue
+		}
+		q, room := from.Queues[len(from.Queues)-1], limit
+		if q.Alone {
+			room = 0
+		}
+		var best *Group
+		for _, to := range other.groups {
+			if !to.Closed && to.Replicas.Keeps(from.Replicas) && (best == nil || Rank(to.Count, room, to.Reserved) < Rank(best.Count, room, best.Reserved)) {
+				best = to
+			}
+		}
+		if best != nil {
+			from.Queues, n.queues, other.queues, best.Count = from.Queues[:len(from.Queues)-1], n.queues-1, other.queues+1, best.Count+1
+			return Move{q.ID, best.ID, SpreadReason}, true
+		}
+	}
+	return Move{}, false
+}
+
+// Keeps reports whether a queue keeps its replicas if it moves to this group from another.
+func (r Replicas) Keeps(from Replicas) bool {
+	return r.Count() == from.Count() && r.Requested >= from.Requested && r.Placed >= from.Placed
+}

@@ -1,0 +1,153 @@
+//go:build system
+
+package sim
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/restore"
+)
+
+// replicaCounts returns "name:count" for each queue, in the order of the names.
+func replicaCounts(t testing.TB, m *Machine) string {
+	t.Helper()
+	var queues []struct {
+		Name    string
+		Members []string
+	}
+	mustCall(t, m, http.MethodGet, "/api/queues", "", http.StatusOK, &queues)
+	var counts []string
+	for _, q := range queues {
+		counts = append(counts, fmt.Sprint(q.Name, ":", len(q.Members)))
+	}
+	return strings.Join(counts, " ")
+}
+
+// awaitReplicaCounts also checks that the counts last.
+func awaitReplicaCounts(t testing.TB, m *Machine, want string) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); replicaCounts(t, m) != want && time.Now().Before(deadline); {
+		time.Sleep(time.Second)
+	}
+	time.Sleep(3 * time.Second)
+	if got := replicaCounts(t, m); got != want {
+		t.Fatalf("%s has the replica counts %s, want %s", m.Name, got, want)
+	}
+}
+
+func mustMoveTo(t testing.TB, m *Machine, queue, options string) {
+	t.Helper()
+	body := fmt.Sprintf(`{"node":%q%s}`, m.Name, options)
+	if r := m.request(http.MethodPut, "/api/warren/queues/%2F/"+queue+"/move", body); r.Code >= http.StatusMultipleChoices {
+		t.Fatalf("move %s: %d %s", queue, r.Code, r.Body)
+	}
+	time.Sleep(3 * time.Second)
+}
+
+func withOneReplica() wire.Table {
+	return wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)}
+}
+
+func TestASwitchoverKeepsReplicaCountsThatChangedBeforeOrAfterTheCopy(t *testing.T) {
+	t.Parallel()
+	withRegions(t, 3, func(p pairTest) {
+		east, west, s := p.east.Machines[0], p.west.Machines[0], p.east.client()
+		for _, name := range []string{"early", "late", "one"} {
+			s.fillQueue(name, withOneReplica(), "1")
+		}
+		s.fillQueue("lowered", nil, "1")
+		s.fillQueue("usual", nil, "1")
+		p.east.Publisher("other", p.east.Machines[1]).fillQueue("stream", wire.Table{"x-queue-type": "stream", "x-initial-cluster-size": int32(1)}, "1")
+		mustMoveTo(p.T, east, "early", `,"replicas":3`)
+		p.follow()
+		awaitReplicaCounts(p.T, west, "early:3 late:1 lowered:3 one:1 stream:1 usual:3")
+
+		mustMoveTo(p.T, east, "late", `,"replicas":2`)
+		mustMoveTo(p.T, east, "lowered", `,"replicas":1`)
+		mustCall(p.T, east, http.MethodPost, "/api/warren/replicas/grow",
+			`{"count":2,"vhost_pattern":".*","queue_pattern":"^stream$","strategy":"all"}`, http.StatusNoContent, nil)
+		const want = "early:3 late:2 lowered:1 one:1 stream:2 usual:3"
+		awaitReplicaCounts(p.T, east, want)
+		p.catchUp()
+		awaitReplicaCounts(p.T, west, "early:3 late:2 lowered:3 one:2 stream:2 usual:3") // whole groups grow, and none shrinks
+
+		p.switchTo(p.west, p.east)
+		awaitReplicaCounts(p.T, west, want)
+		mustMoveTo(p.T, west, "one", `,"replicas":3`)
+		p.switchTo(p.east, p.west)
+		awaitReplicaCounts(p.T, east, "early:3 late:2 lowered:1 one:3 stream:2 usual:3")
+		for _, name := range []string{"early", "late", "lowered", "one", "stream", "usual"} {
+			p.expectQueue(p.east, name, "1")
+		}
+	})
+}
+
+func TestASmallStandbyNamesTheQueuesThatLoseReplicasAndGrowsThemLater(t *testing.T) {
+	t.Parallel()
+	withRegions(t, 1, func(p pairTest) {
+		s := p.east.client()
+		s.fillQueue("cheap", withOneReplica(), "1")
+		s.fillQueue("payments", withOneReplica(), "1")
+		p.follow()
+		mustMoveTo(p.T, p.east.Machines[0], "payments", `,"replicas":2`)
+		p.catchUp()
+		checks := p.expectStatus(p.west, http.MethodPost, "/api/standby/switchover", map[string]any{"dry_run": true}, http.StatusOK)
+		if !strings.Contains(checks, "payments") || strings.Contains(checks, "cheap") {
+			p.Errorf("the dry run reports %s", checks)
+		}
+		p.switchTo(p.west, p.east)
+		spare := p.west.Spare()
+		spare.Name, spare.host = "w2", "127.0.1.2"
+		spare.Start()
+		awaitReplicaCounts(p.T, p.west.Machines[0], "cheap:1 payments:2")
+		p.expectQueue(p.west, "payments", "1")
+	})
+}
+
+func TestExportsAndBackupsKeepReplicaCounts(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		client := c.Publisher("client", m)
+		client.fillQueue("lowered", nil, "1")
+		client.fillQueue("raised", withOneReplica(), "1")
+		client.fillQueue("usual", nil, "1")
+		mustMoveTo(t, m, "lowered", `,"replicas":2`)
+		mustMoveTo(t, m, "raised", `,"replicas":3`)
+		const want = "lowered:2 raised:3 usual:3"
+		deleteAll := func() {
+			client.Must(&wire.QueueDelete{Queue: "lowered"}, &wire.QueueDelete{Queue: "raised"}, &wire.QueueDelete{Queue: "usual"})
+		}
+		var export json.RawMessage
+		if mustCall(t, m, http.MethodGet, "/api/definitions/%2F", "", http.StatusOK, &export); strings.Count(string(export), `"replicas"`) != 2 {
+			t.Errorf("the export is %s", export)
+		}
+		file := restoreNode{m: m}.must(t, http.MethodGet, "/api/warren/backup", "")
+		deleteAll()
+		restoreNode{m: m}.must(t, http.MethodPost, "/api/definitions/%2F", string(export))
+		awaitReplicaCounts(t, m, want)
+		deleteAll()
+		if _, _, err := (restoreNode{m: m}).restore(t, file, restore.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		awaitReplicaCounts(t, m, want)
+
+		r := m.request(http.MethodPost, "/api/definitions/%2F", `{"queues":[{"name":"five","replicas":5}]}`)
+		if got := fmt.Sprint(r.Header(), r.Body); !strings.Contains(got, "only 3 node(s) for its 5 replicas") {
+			t.Errorf("the import of too many replicas reports %s", got)
+		}
+		file = restoreNode{m: m}.must(t, http.MethodGet, "/api/warren/backup?vhost=%2F&queue=five", "")
+		_, warnings, err := restoreNode{m: m}.restore(t, file, restore.Options{DryRun: true})
+		if err != nil || !strings.Contains(fmt.Sprint(warnings), `5 replicas of queue "five"`) {
+			t.Errorf("the dry run of a restore reports %s, error %v", warnings, err)
+		}
+		for _, count := range []string{"0", "8", `"many"`} {
+			mustCall(t, m, http.MethodPost, "/api/definitions/%2F", `{"queues":[{"name":"bad","replicas":`+count+`}]}`, http.StatusBadRequest, nil)
+		}
+	})
+}
