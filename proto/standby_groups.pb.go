@@ -98,9 +98,10 @@ type StandbyRequest struct {
 	Since     uint64                 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
 	Positions []*StandbyPosition     `protobuf:"bytes,5,rep,name=positions,proto3" json:"positions,omitempty"`
 	// Release 0.4.0 ignores these fields.
-	Copied        *StandbyPoint `protobuf:"bytes,6,opt,name=copied,proto3" json:"copied,omitempty"` // for the cut, and for STANDBY_STEP_POSITIONS_AT
-	Share         uint64        `protobuf:"varint,7,opt,name=share,proto3" json:"share,omitempty"`  // for the additions; 0 means all
-	Early         uint32        `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`  // for the removals: a round.Early
+	Copied        *StandbyPoint `protobuf:"bytes,6,opt,name=copied,proto3" json:"copied,omitempty"`            // for the cut, and for STANDBY_STEP_POSITIONS_AT
+	Share         uint64        `protobuf:"varint,7,opt,name=share,proto3" json:"share,omitempty"`             // for the additions; 0 means all
+	Early         uint32        `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`             // for the removals: a round.Early
+	Skipped       []uint64      `protobuf:"varint,11,rep,packed,name=skipped,proto3" json:"skipped,omitempty"` // for the start, from level 7: see round.Skipping
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -189,6 +190,13 @@ func (x *StandbyRequest) GetEarly() uint32 {
 		return x.Early
 	}
 	return 0
+}
+
+func (x *StandbyRequest) GetSkipped() []uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
 }
 
 // StandbyPoint is a lineage.Point.
@@ -335,6 +343,7 @@ type StandbyReply struct {
 	Positions     []*StandbyPosition `protobuf:"bytes,2,rep,name=positions,proto3" json:"positions,omitempty"`
 	Changed       []uint64           `protobuf:"varint,3,rep,packed,name=changed,proto3" json:"changed,omitempty"`
 	DeadLettering []uint64           `protobuf:"varint,4,rep,packed,name=dead_lettering,json=deadLettering,proto3" json:"dead_lettering,omitempty"`
+	PassedOn      []uint64           `protobuf:"varint,28,rep,packed,name=passed_on,json=passedOn,proto3" json:"passed_on,omitempty"`
 	// A part of a piece.
 	Queue      uint64 `protobuf:"varint,5,opt,name=queue,proto3" json:"queue,omitempty"`
 	PieceBytes uint64 `protobuf:"varint,6,opt,name=piece_bytes,json=pieceBytes,proto3" json:"piece_bytes,omitempty"` // the size of the whole piece
@@ -416,6 +425,13 @@ func (x *StandbyReply) GetChanged() []uint64 {
 func (x *StandbyReply) GetDeadLettering() []uint64 {
 	if x != nil {
 		return x.DeadLettering
+	}
+	return nil
+}
+
+func (x *StandbyReply) GetPassedOn() []uint64 {
+	if x != nil {
+		return x.PassedOn
 	}
 	return nil
 }
@@ -709,7 +725,7 @@ var File_standby_groups_proto protoreflect.FileDescriptor
 const file_standby_groups_proto_rawDesc = "" +
 	"\n" +
 	"\x14standby_groups.proto\x12\twarren.v1\x1a\n" +
-	"edge.proto\"\x93\x02\n" +
+	"edge.proto\"\xad\x02\n" +
 	"\x0eStandbyRequest\x12*\n" +
 	"\x04step\x18\x01 \x01(\x0e2\x16.warren.v1.StandbyStepR\x04step\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
@@ -718,7 +734,8 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\tpositions\x18\x05 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\x12/\n" +
 	"\x06copied\x18\x06 \x01(\v2\x17.warren.v1.StandbyPointR\x06copied\x12\x14\n" +
 	"\x05share\x18\a \x01(\x04R\x05share\x12\x14\n" +
-	"\x05early\x18\b \x01(\rR\x05early\"N\n" +
+	"\x05early\x18\b \x01(\rR\x05early\x12\x18\n" +
+	"\askipped\x18\v \x03(\x04R\askipped\"N\n" +
 	"\fStandbyPoint\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05began\x18\x02 \x01(\x03R\x05began\x12\x14\n" +
@@ -729,12 +746,13 @@ const file_standby_groups_proto_rawDesc = "" +
 	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x12\x1f\n" +
 	"\vdead_letter\x18\x04 \x01(\x04R\n" +
 	"deadLetter\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\fR\x04rest\"\xa8\x06\n" +
+	"\x04rest\x18\x05 \x01(\fR\x04rest\"\xc5\x06\n" +
 	"\fStandbyReply\x12\x12\n" +
 	"\x04more\x18\x01 \x01(\bR\x04more\x128\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1a.warren.v1.StandbyPositionR\tpositions\x12\x18\n" +
 	"\achanged\x18\x03 \x03(\x04R\achanged\x12%\n" +
-	"\x0edead_lettering\x18\x04 \x03(\x04R\rdeadLettering\x12\x14\n" +
+	"\x0edead_lettering\x18\x04 \x03(\x04R\rdeadLettering\x12\x1b\n" +
+	"\tpassed_on\x18\x1c \x03(\x04R\bpassedOn\x12\x14\n" +
 	"\x05queue\x18\x05 \x01(\x04R\x05queue\x12\x1f\n" +
 	"\vpiece_bytes\x18\x06 \x01(\x04R\n" +
 	"pieceBytes\x12\x14\n" +

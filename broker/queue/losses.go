@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/adjacent"
 )
 
 // maxLostRanges limits the ranges of one list. Beyond it, neighbors are joined, so a copy also keeps the settled messages between them.
@@ -161,7 +162,7 @@ func without(ranges iter.Seq[Range], excluded []Range) iter.Seq[Range] {
 func joinRanges(a, b []Range) []Range {
 	all := slices.SortedFunc(slices.Values(slices.Concat(a, b)), byFirst)
 	for gap := uint64(1); ; gap *= 2 {
-		all = slices.Collect(mergeAdjacent(slices.Values(all), func(into *Range, next Range) bool {
+		all = slices.Collect(adjacent.Merge(slices.Values(all), func(into *Range, next Range) bool {
 			if next.First > into.Last+gap {
 				return false
 			}

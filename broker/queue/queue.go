@@ -45,6 +45,7 @@ type Queue struct {
 
 	// The last log entries that changed the queue, and the counts or modifications of its messages; see recording.go.
 	changed, countsChanged uint64
+	passedOn               uint64 // the last one that settled a message in a transaction, or moved one to another queue
 
 	place           int    // 1-based index in State.holding, or 0 if absent
 	touched         uint64 // number of the last Apply call that reported this queue as changed; prevents reporting it twice per call

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/adjacent"
 )
 
 // deduplicationSteps yields the state at the cut that covers the queue's messages.
@@ -190,7 +192,7 @@ func keepSteps(kind listKind, last uint64, live iter.Seq[Range], lost []Range, y
 		}
 		return true
 	}
-	merged := mergeAdjacent(live, func(a *Range, b Range) bool {
+	merged := adjacent.Merge(live, func(a *Range, b Range) bool {
 		if a.Last+1 != b.First {
 			return false
 		}
@@ -211,29 +213,9 @@ func keepSteps(kind listKind, last uint64, live iter.Seq[Range], lost []Range, y
 	return skipLost(last) && flush(last)
 }
 
-// mergeAdjacent yields the items, except those that merge has added to their predecessor.
-func mergeAdjacent[T any](items iter.Seq[T], merge func(into *T, next T) bool) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		var current T
-		started := false
-		for item := range items {
-			if started && merge(&current, item) {
-				continue
-			}
-			if started && !yield(current) {
-				return
-			}
-			current, started = item, true
-		}
-		if started {
-			yield(current)
-		}
-	}
-}
-
 // valueSteps yields the values of single messages as ranges of equal values.
 func valueSteps(kind listKind, values iter.Seq[rangeValue], yield func(mirrorStep) bool) bool {
-	merged := mergeAdjacent(values, func(a *rangeValue, b rangeValue) bool {
+	merged := adjacent.Merge(values, func(a *rangeValue, b rangeValue) bool {
 		if a.Last+1 != b.First || a.value != b.value {
 			return false
 		}

@@ -171,6 +171,9 @@ func (s *State) apply(m moment, c Command) Result {
 		return s.configure(c)
 	case Settle:
 		s.level = max(s.level, c.Level())
+		if q := s.queues[c.Queue]; q != nil && c.Kind == Move {
+			q.passedOn = s.index
+		}
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.settle(m, q, c) })
 	case Requeue:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.requeue(m, q, c) })

@@ -174,6 +174,7 @@ func (s *State) applyPart(m moment, id TxID, settlements []TxSettlement, message
 				q.heldMessages -= min(q.heldMessages, r.Last-r.First+1)
 			}
 			q.heldBytes -= min(q.heldBytes, t.Bytes)
+			q.passedOn = s.index
 		}
 	}
 	s.publishCarried(m, messages)

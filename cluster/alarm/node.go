@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -65,7 +66,9 @@ type Config struct {
 	// ClusterAlarm is an optional callback that returns a reason to block all publishers, or "". Every node computes it by itself, so it is
 	// not sent to the peers.
 	ClusterAlarm func() string
-	Logger       *slog.Logger
+	// QueueAlarm is like ClusterAlarm for the publishers of some queues. It does not apply to a queue without a leader.
+	QueueAlarm func() map[queue.ID]string
+	Logger     *slog.Logger
 }
 
 // Status holds a node's latest measurements and its limits.
@@ -90,6 +93,7 @@ type Alarms struct {
 	others map[string]report
 
 	clusterAlarm string // the latest result of Config.ClusterAlarm
+	queueAlarm   map[queue.ID]string
 }
 
 // report is the alarms that another node last reported.
@@ -101,7 +105,8 @@ type report struct {
 // alarmedNodes holds the alarms of each node that has any. Nodes without an alarm have no entry.
 type alarmedNodes struct {
 	nodes   map[string]Kind
-	cluster string        // the reason that blocks all publishers, if any
+	cluster string // the reason that blocks all publishers, if any
+	queues  map[queue.ID]string
 	changed chan struct{} // closed when this set is replaced, which happens within a second
 }
 
@@ -131,6 +136,9 @@ func New(cfg Config) (*Alarms, error) {
 	if cfg.ClusterAlarm == nil {
 		cfg.ClusterAlarm = func() string { return "" }
 	}
+	if cfg.QueueAlarm == nil {
+		cfg.QueueAlarm = func() map[queue.ID]string { return nil }
+	}
 	if cfg.InFlight == nil {
 		cfg.InFlight = func() uint64 { return 0 }
 	}
@@ -150,7 +158,7 @@ func New(cfg Config) (*Alarms, error) {
 // Run measures until ctx ends.
 func (a *Alarms) Run(ctx context.Context) error {
 	for {
-		a.setClusterAlarm(a.cfg.ClusterAlarm())
+		a.setClusterAlarm(a.cfg.ClusterAlarm(), a.cfg.QueueAlarm())
 		a.poll()
 		if !a.awaitPoll(ctx, tick.Next(measureEvery)) {
 			return nil
@@ -236,8 +244,8 @@ func (a *Alarms) poll() {
 	}
 }
 
-// setClusterAlarm records the reason to block all publishers. It takes effect with the next poll.
-func (a *Alarms) setClusterAlarm(reason string) {
+// setClusterAlarm records the reasons to block all publishers, and those of single queues. They take effect with the next poll.
+func (a *Alarms) setClusterAlarm(reason string, queues map[queue.ID]string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -247,7 +255,7 @@ func (a *Alarms) setClusterAlarm(reason string) {
 	default:
 		a.cfg.Logger.Warn("cluster alarm cleared", "reason", a.clusterAlarm)
 	}
-	a.clusterAlarm = reason
+	a.clusterAlarm, a.queueAlarm = reason, queues
 }
 
 // announce logs a change of alarms and notifies the other nodes.
@@ -297,8 +305,8 @@ func (a *Alarms) publish(renew bool) {
 		return
 	}
 	var now *alarmedNodes
-	if len(nodes) > 0 || a.clusterAlarm != "" {
-		now = &alarmedNodes{nodes: nodes, cluster: a.clusterAlarm, changed: make(chan struct{})}
+	if len(nodes) > 0 || a.clusterAlarm != "" || len(a.queueAlarm) > 0 {
+		now = &alarmedNodes{nodes: nodes, cluster: a.clusterAlarm, queues: a.queueAlarm, changed: make(chan struct{})}
 	}
 	a.alarmed.Store(now)
 	if before != nil {
@@ -380,7 +388,9 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 	var why Kind
 	for _, id := range to {
 		if leader, replicas, ok := a.cfg.Locate(id); ok {
-			why |= s.blocks(leader, replicas)
+			if why |= s.blocks(leader, replicas); leader != "" {
+				reason = cmp.Or(reason, s.queues[id])
+			}
 		}
 	}
 	switch {
@@ -388,6 +398,8 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 		return why.Reason(), s.changed, true
 	case s.cluster != "" && len(to) > 0:
 		return s.cluster, s.changed, true
+	case reason != "":
+		return reason, s.changed, true
 	}
 	return "", nil, false
 }

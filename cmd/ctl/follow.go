@@ -27,7 +27,7 @@ type followOptions struct {
 func followCommand() *command {
 	var o followOptions
 	return &command{
-		use:     "follow <url>[,<url>...] [--own-url <url>[,<url>...]] [--max-lag <duration>] [--overwrite [--yes]]",
+		use:     "follow <url>[,<url>...] [--own-url <url>[,<url>...]] [--max-lag <duration>] [--overwrite | --recopy] [--yes]",
 		minArgs: 1, maxArgs: 1, section: standbySection, tools: inCtl,
 		short: "Makes this cluster the standby of another cluster",
 		long: "Give the management URLs of one or more nodes of the primary, or of its load balancer, and a user of the primary " +
@@ -54,7 +54,8 @@ func (o *followOptions) flags(f *pflag.FlagSet) {
 	f.BoolVar(&o.AllowPlaintext, "allow-plaintext", false,
 		"permit http:// URLs of other hosts, which send the password and all messages unencrypted")
 	f.BoolVar(&o.Overwrite, "overwrite", false, "replace this cluster's definitions, users and messages with the primary's")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation of --overwrite")
+	f.BoolVar(&o.Recopy, "recopy", false, "discard the copies of queues that are held since a forced recovery on the primary, and make them again")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation of --overwrite or --recopy")
 	f.BoolVar(&o.ifUnpaired, "if-unpaired", false, "do nothing if this cluster already has a primary or a standby")
 }
 
@@ -177,6 +178,10 @@ func follow(c *call, o *followOptions, urls string) error {
 			c.out.warn("this deletes the messages that the new primary lacks; use failback instead, or save them first with backup --unreplicated")
 		}
 		if err := c.confirm(o.yes, question, o.URLs[0]); err != nil {
+			return err
+		}
+	} else if o.Recopy {
+		if err := c.confirm(o.yes, "Discard the held copies, which may have the last copy of messages that %s has lost?", o.URLs[0]); err != nil {
 			return err
 		}
 	}

@@ -149,6 +149,12 @@ func describeStandby(s standby.Status) string {
 	if len(s.Leftovers) > 0 {
 		text += describeLeftovers(s) + "\n"
 	}
+	for _, q := range s.QueuesBehind {
+		text += escape(fmt.Sprintf("Behind: queue '%s' in vhost '%s' (%s)", q.Name, q.VHost, q.Cause)) + "\n"
+	}
+	if !s.OthersRecoveryPoint.IsZero() {
+		text += "Recovery point of the other queues: " + formatPoint(s.OthersRecoveryPoint) + "\n"
+	}
 	if s.FormerStandbyPromoted {
 		text += "Former standby: promoted, so both clusters accept clients\n"
 	}

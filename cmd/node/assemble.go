@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/deadletter"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -301,6 +302,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 	b.cluster.Meta = m
 	b.gate = &gate.Gate{
 		Store: m.Pair(), Now: b.clock.Now, Logger: b.cfg.Logger, Level: m.Level, AwaitVisible: m.Lease().AwaitVisible, FindLeftovers: b.findLeftovers,
+		View: m.View,
 	}
 	m.Register(b.server)
 	b.slowNodes = b.newSlowNodes()
@@ -332,6 +334,7 @@ func (b *builder) assembleAlarms() (err error) {
 		DiskShortage: func() string { return diskwatch.Shortage(b.log, b.cluster.Host) },
 		InFlight:     b.memory.Budget.Traffic, MemoryTarget: b.cfg.MemoryTarget,
 		ClusterAlarm: func() string { return b.gate.LagAlarm() }, // a closure, because the gate is created later
+		QueueAlarm:   func() map[queue.ID]string { return b.gate.QueueAlarm() },
 		Tell:         b.announceAlarms, Locate: b.view.StoredAt, Logger: b.cfg.Logger,
 	})
 	return err

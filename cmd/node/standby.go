@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
 	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/definitions"
@@ -40,12 +42,12 @@ func (b *builder) assembleStandby() {
 	parts := b.standbyParts(leaders)
 	rounds := source.New(source.Config{
 		Store: m.Pair(), Groups: leaders, Definitions: copies, Parts: parts, RecoveryEpochs: b.recoveryEpochs, Defined: b.isDefined,
-		MetaLineage: m.Mirror().Lineage, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
+		Uses: groupUses{m}.all, MetaLineage: m.Mirror().Lineage, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 	})
 	follow := follower.New(follower.Config{
 		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View, BeginRound: leaders.BeginRound,
 		RecoveryEpochs: b.recoveryEpochs, MetaRecoveryEpoch: m.Mirror().RecoveryEpoch, DiskShortage: b.diskShortage, Reverts: b.cluster.Reverts,
-		Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
+		Uses: groupUses{m}.all, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 		NewWriter: func(p pair.State) round.Writer {
 			return queuecopy.NewWriter(queuecopy.WriterConfig{
 				Epoch: p.Epoch, Shift: p.Shift, Propose: leaders.Propose, Memory: memory, Readdress: convert.Converter{}.ShiftQueue,
@@ -55,7 +57,7 @@ func (b *builder) assembleStandby() {
 	b.unreplicated = b.unreplicatedCapture(caller, leaders)
 	b.roles = roles.New(roles.Config{
 		Store: m.Pair(), Caller: caller, Cluster: pairedCluster{b, leaders}, DefaultUser: b.cfg.First.User, Follow: follow.Run,
-		Leftovers: b.gate.Leftovers,
+		Leftovers: b.gate.Leftovers, Behind: b.gate.Behind,
 		Checker: roles.Checker{
 			Health:     func(ctx context.Context) *health.Cluster { return b.management.Assess(ctx) },
 			NonDurable: pairedCluster{b, leaders}.nonDurable, User: m.User, DefaultPassword: b.cfg.First.Password,
@@ -95,6 +97,20 @@ func (b *builder) recoveryEpochs() map[uint64]uint64 {
 	}
 	return epochs
 }
+
+// groupUses tells the standby which queue groups it needs.
+type groupUses struct{ m *meta.Meta }
+
+func (u groupUses) all() map[uint64]round.Use {
+	uses := make(map[uint64]round.Use)
+	for _, g := range u.m.GroupsInUse() {
+		uses[g.ID] = round.Used
+	}
+	u.m.MQTT().Read(func(s *mqttstate.State) { uses[s.RetainedGroup()] = round.Essential })
+	return uses
+}
+
+func (u groupUses) empty(group uint64) bool { return u.all()[group] == round.Unused }
 
 func (c pairedCluster) lostQueues(ctx context.Context) (queues int, err error) {
 	for _, group := range c.Groups() {

@@ -56,6 +56,7 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 		if err != nil {
 			return nil, time.Time{}, err
 		}
+		copied.ExcuseEmptyGroups(b.cluster.Meta.Mirror(), groupUses{b.cluster.Meta}.empty)
 		if err := copied.LimitIfDiverged(ctx, leaders, groups, b.queueGroupIDs(), b.anyMoved(ids)); err != nil {
 			c.Close()
 			return nil, time.Time{}, err
@@ -87,6 +88,7 @@ func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Cont
 	m := b.cluster.Meta
 	return unreplicated.Server{
 		Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves, Defined: b.isDefined,
+		Empty: groupUses{m}.empty,
 	}.Serve
 }
 

@@ -28,7 +28,7 @@ func (b *builder) standbyParts(groups round.Groups) []round.Part {
 		},
 		RecoveryEpochs: func() map[uint64]uint64 {
 			epochs := make(map[uint64]uint64)
-			for _, g := range m.Groups() {
+			for _, g := range m.GroupsInUse() {
 				epochs[g.ID] = g.Life
 			}
 			return epochs

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -66,7 +67,9 @@ func (c pairedCluster) PastQueueIDs() int64 {
 	return int64(past)
 }
 
-func (c pairedCluster) Groups() []uint64 { return c.b.queueGroupIDs() }
+func (c pairedCluster) Groups() []uint64 {
+	return slices.DeleteFunc(c.b.queueGroupIDs(), groupUses{c.b.cluster.Meta}.empty)
+}
 
 func (c pairedCluster) Thawed(ctx context.Context, group, epoch uint64) (bool, error) {
 	s, err := c.groups.Status(ctx, group, math.MaxUint64) // no queue has changed after that index

@@ -38,6 +38,9 @@ func LossRemedy(keepsLosses bool) string {
 		"If the standby cannot catch up, give up the messages here first."
 }
 
+// QueueBehind is a standby.QueueBehind.
+type QueueBehind struct{ VHost, Name, Cause string }
+
 // Pair holds the facts about a cluster and its standby or primary. The zero value describes a cluster that has neither.
 type Pair struct {
 	Role, State string // as in standby.Status
@@ -51,11 +54,12 @@ type Pair struct {
 	KeepsLosses bool   // see standby.Status
 	Leftovers   int    // the queues and exchanges that have kept a temporary name since a promotion
 
-	NoPoint        bool   // the standby has no recovery point
-	NeverServed    bool   // this cluster was fenced as a standby
-	Suspended      bool   // the operator has suspended max-lag
-	FormerPromoted bool   // the standby that this cluster has forgotten was promoted
-	Faults         string // on the primary, the result of the standby's Cluster.Faults
+	NoPoint        bool           // the standby has no recovery point
+	NeverServed    bool           // this cluster was fenced as a standby
+	Suspended      bool           // the operator has suspended max-lag
+	FormerPromoted bool           // the standby that this cluster has forgotten was promoted
+	Faults         string         // on the primary, the result of the standby's Cluster.Faults
+	Behind         *[]QueueBehind // nil if there are none; a pointer keeps Pair comparable
 }
 
 func (p *Pair) problems() (found []Problem) {
@@ -85,6 +89,8 @@ func (p *Pair) problems() (found []Problem) {
 		summary = "This cluster has no standby since its forced promotion, and the old primary is fenced"
 	case p.State == "diverged":
 		summary = "This cluster has no standby since its forced promotion, and the old primary may still serve clients"
+	case p.Behind != nil && p.State != "following":
+		summary = fmt.Sprintf("The standby is %v behind the primary, because of %d queue(s)", p.Lag.Round(time.Second), len(*p.Behind))
 	case p.State == "stopped":
 		summary = "Copying to the standby has stopped"
 	case p.GivenUp:

@@ -32,9 +32,17 @@ func Refusal(s pair.State) string {
 	return "this cluster is becoming the primary; try again shortly"
 }
 
-// BlocksPublishers reports whether the standby's lag exceeds the primary's MaxLag, or is unknown. The limit does not apply during the first
-// copy or after a forced promotion, because no standby could catch up within it.
+// BlocksPublishers is like ExceedsMaxLag for the queues that are not behind.
 func BlocksPublishers(s pair.State, now time.Time) bool {
+	if p := &s.Progress; p.Copied() && p.Behind.Point.After(p.Point) {
+		p.Point = p.Behind.Point
+	}
+	return ExceedsMaxLag(s, now)
+}
+
+// ExceedsMaxLag reports whether the standby's lag exceeds the primary's MaxLag, or is unknown. The limit does not apply during the first
+// copy or after a forced promotion, because no standby could catch up within it.
+func ExceedsMaxLag(s pair.State, now time.Time) bool {
 	if s.Role != pair.Primary || s.MaxLag <= 0 || s.MaxLagSuspended || !s.Progress.Copied() || s.Diverged() {
 		return false
 	}

@@ -52,6 +52,7 @@ type FollowRequest struct {
 
 	AllowPlaintext bool    `json:"allow_plaintext,omitempty"` // permit http:// URLs of other hosts than the loopback
 	Overwrite      bool    `json:"overwrite,omitempty"`
+	Recopy         bool    `json:"recopy,omitempty"` // discard the copies that are held, and make them again
 	MaxLagSeconds  float64 `json:"max_lag_seconds,omitempty"`
 }
 

@@ -48,6 +48,9 @@ type Status struct {
 	KeepsLosses bool `json:"keeps_losses,omitempty"`
 	// Leftovers names the queues and exchanges that have kept a temporary name since a promotion.
 	Leftovers []string `json:"leftovers,omitempty"`
+	// QueuesBehind names the queues that keep the recovery point from advancing. OthersRecoveryPoint is then that of the other queues.
+	QueuesBehind        []QueueBehind `json:"queues_behind,omitempty"`
+	OthersRecoveryPoint time.Time     `json:"others_recovery_point,omitzero"`
 
 	PublishersBlocked bool       `json:"publishers_blocked,omitempty"` // by max-lag
 	DivergedAt        *time.Time `json:"diverged_at,omitempty"`        // when this cluster was promoted by force, or closed
@@ -60,6 +63,13 @@ type Status struct {
 	LocalUsers []string `json:"local_users"` // the users that are not copied
 
 	Checks []Check `json:"checks,omitempty"` // only in the response to a switchover
+}
+
+// QueueBehind is a queue that keeps the recovery point from advancing.
+type QueueBehind struct {
+	VHost string `json:"vhost"`
+	Name  string `json:"name"`
+	Cause string `json:"cause"` // "unavailable", "held" or "waiting"; see pair.Behind
 }
 
 // Describe returns the status of a cluster at the given cluster time.
@@ -78,6 +88,7 @@ func Describe(s pair.State, now time.Time) Status {
 	}
 	status.PublishersBlocked, status.FormerStandbyPromoted = BlocksPublishers(s, now), s.FormerPromoted()
 	status.MaxLagSuspended, status.NeverServed = s.Role == pair.Primary && s.MaxLagSuspended, s.NeverServed()
+	status.OthersRecoveryPoint = p.Behind.Point.UTC()
 	at := s.Promotion.At
 	if s.Role == pair.Fenced {
 		at = s.ClosedAt
@@ -94,7 +105,7 @@ func Describe(s pair.State, now time.Time) Status {
 	if status.RecoveryPointGivenUp = p.GivenUp; p.Copied() && !p.GivenUp {
 		status.RecoveryPoint = new(p.Point.UTC())
 	}
-	if status.State == Following || status.State == Copying || (status.State == Lagging && s.Role == pair.Standby && p.Error == "") {
+	if status.State == Following || status.State == Copying || (status.State == Lagging && s.Role == pair.Standby && p.Problem() == "") {
 		status.BytesLeft = p.BytesLeft
 	}
 	return status
@@ -103,7 +114,7 @@ func Describe(s pair.State, now time.Time) Status {
 // KeepsLosses reports whether a cluster at the given level is a primary whose lost messages a switchover could bring back.
 func KeepsLosses(s pair.State, clusterLevel uint64) bool {
 	const needed = 6
-	return s.Role == pair.Primary && clusterLevel >= needed && !s.Diverged() && !s.Progress.Stopped
+	return s.Role == pair.Primary && clusterLevel >= needed && !s.Diverged() && !s.Progress.NeedsOperator()
 }
 
 // lastError combines the error of the last round with that of the primary's last call.
@@ -111,12 +122,13 @@ func lastError(s *pair.State) string {
 	if s.Role == pair.Fenced && s.Diverged() { // the last round's error and its remedy concern the former roles
 		return ""
 	}
+	problem := s.Progress.Problem()
 	if s.Peer.CallError == "" || s.Role == pair.Fenced {
-		return s.Progress.Error
+		return problem
 	}
 	text := "the primary cannot call the other cluster: " + s.Peer.CallError
-	if s.Progress.Error != "" {
-		return s.Progress.Error + "; " + text
+	if problem != "" {
+		return problem + "; " + text
 	}
 	return text
 }
@@ -129,9 +141,9 @@ func condition(s *pair.State, now time.Time) Condition {
 		return Switching
 	case s.Diverged():
 		return Diverged
-	case p.Stopped:
+	case p.NeedsOperator():
 		return Stopped
-	case !p.Copied() && p.Error == "" && now.Sub(p.Reported) <= copyReportLimit:
+	case !p.Copied() && p.Problem() == "" && now.Sub(p.Reported) <= copyReportLimit:
 		return Copying
 	case p.Copied() && !p.GivenUp && known && lag <= min(LagLimit, cmp.Or(effectiveMaxLag(s), LagLimit)):
 		return Following

@@ -12,13 +12,15 @@ var metaGroup = declarations{
 	"meta.GroupInfo": {stored("ID Origin Initial Replicas Target Preferred Chosen Size Term Index Life Heir Empty RecoveryStamp Orphans Unlisted EmptyAt")},
 	"meta.session":   {stored("epoch floor done lastMQTT")},
 	"pair.State": {stored(`Version ID Role Generation Odd Peer URLs Shift UsedIDs LocalUsers MaxLag MaxLagSuspended Closed Frozen ClosedAt
-		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Former Progress`)},
+		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Former Progress Recopy`)},
 	"pair.Peer":       {stored("ClusterID Name URLs User Password CACert Role Generation CallError Faults")},
 	"pair.Switchover": {stored("Attempt Active Deadline")},
-	"pair.Promotion":  {stored("At Forced FromStandby RecoveryPoint GivenUp History")},
+	"pair.Promotion":  {stored("At Forced FromStandby RecoveryPoint GivenUp History Held")},
 	"pair.Former":     {stored("ID Generation Promoted")},
 	"pair.Forgotten":  {stored("ID Generation Shift Epoch Promotion")},
-	"pair.Progress":   {stored("Since Reported Point PrimaryPoint Final RecoveryEpochs BytesLeft Error Stopped History LostRetained GivenUp")},
+	"pair.Progress": {stored(`Since Reported Point PrimaryPoint Final RecoveryEpochs BytesLeft Error Stopped History LostRetained GivenUp
+		Behind OwnEpochs`)},
+	"pair.Behind": {stored("Point PrimaryPoint Unavailable Held HeldAt Reason Waiting")},
 
 	// Users.
 	"auth.User":            {stored("Name PasswordHash HashingAlgorithm Tags")},

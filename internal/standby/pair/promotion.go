@@ -27,8 +27,8 @@ func (s *State) BeginSwitchover(deadline time.Time) error {
 		return err
 	case s.Switchover.Active:
 		return nil
-	case s.Progress.Stopped:
-		return fmt.Errorf("a switchover is not possible: %s", s.Progress.Error)
+	case s.Progress.NeedsOperator():
+		return fmt.Errorf("a switchover is not possible: %s", s.Progress.Problem())
 	case !s.Progress.Copied():
 		return errIncomplete
 	}
@@ -57,7 +57,7 @@ func (s *State) Freeze() bool {
 
 // CompleteSwitchover promotes a standby that has copied the frozen primary for the active attempt, and reports whether it did.
 func (s *State) CompleteSwitchover(now time.Time) bool {
-	if s.Role != Standby || !s.Switchover.Active || s.Progress.Final != s.Switchover.Attempt || s.Progress.Stopped {
+	if s.Role != Standby || !s.Switchover.Active || s.Progress.Final != s.Switchover.Attempt || s.Progress.NeedsOperator() {
 		return false
 	}
 	point := s.Progress.Point
@@ -78,6 +78,7 @@ func (s *State) ForcePromotion(now time.Time) error {
 		return errIncomplete
 	case s.Role == Standby:
 		p.FromStandby, p.RecoveryPoint, p.GivenUp, p.History = true, s.Progress.Point, s.Progress.GivenUp, s.Progress.History
+		p.Held = s.Progress.Behind.Held
 	case s.Switchover.Active:
 		p.RecoveryPoint = s.ClosedAt // see PromotedCopy
 	}

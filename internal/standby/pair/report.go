@@ -82,7 +82,7 @@ func (s *State) supersede(r Report, now time.Time) {
 		s.Progress = Progress{Since: now, Reported: now, Point: s.ClosedAt, RecoveryEpochs: s.Progress.RecoveryEpochs}
 		return
 	}
-	if s.Role == Standby && !s.Progress.Stopped { // a stopped standby can have messages that its primary has lost
+	if s.Role == Standby && !s.Progress.NeedsOperator() { // a stopped standby can have messages that its primary has lost
 		s.Promotion = copyOnly()
 	}
 	if !s.Frozen || s.Role == Standby { // a standby's follower must write no more

@@ -63,6 +63,8 @@ type State struct {
 	Former     Former     `json:"former,omitzero"`
 
 	Progress Progress `json:"progress"`
+	// Recopy is the Behind.HeldAt of the copies that an operator has let the standby discard. It needs level 7.
+	Recopy time.Time `json:"recopy,omitzero"`
 }
 
 // Peer describes the other cluster.
@@ -98,6 +100,7 @@ type Promotion struct {
 	GivenUp       bool      `json:"given_up,omitempty"` // see Progress.GivenUp
 
 	History map[uint64]lineage.Point `json:"history,omitempty"` // see Progress.History
+	Held    []uint64                 `json:"held,omitempty"`    // see Behind.Held
 }
 
 // Progress describes the copy. The standby's follower writes it, and the primary keeps what the standby last reported. Times are in
@@ -123,6 +126,10 @@ type Progress struct {
 	// GivenUp means that the standby has applied removals, or settings that can remove messages, before the additions. It can then lack
 	// messages that have moved between queues since Point.
 	GivenUp bool `json:"given_up,omitempty"`
+
+	// These fields need level 7.
+	Behind    Behind            `json:"behind,omitzero"`
+	OwnEpochs map[uint64]uint64 `json:"own_epochs,omitempty"` // on a standby, the recovery epochs of its own queue groups
 
 	BytesLeft *uint64 `json:"bytes_left,omitempty"` // an estimate; nil if unknown
 	Error     string  `json:"error,omitempty"`      // why the last round failed

@@ -97,7 +97,7 @@ func (f *Finding) CauseName() string {
 // Diagnose applies all rules to the facts.
 func Diagnose(f *Facts) Report {
 	if f.Cluster.Health.Pair.Refusal != "" { // without clients, stopped links and unconsumed queues are normal
-		f = &Facts{Cluster: f.Cluster, OnlyHealth: f.OnlyHealth}
+		f = &Facts{Cluster: f.Cluster, OnlyHealth: f.OnlyHealth, VHosts: f.VHosts}
 	}
 	outcomes, unproven := f.outcomeFindings()
 	outcomes, silenced := f.splitSilenced(append(outcomes, f.leaks()...))
@@ -110,7 +110,7 @@ func Diagnose(f *Facts) Report {
 	for i := range r.Findings {
 		f.explainByPolicies(&r.Findings[i])
 		f.explainByBudget(&r.Findings[i])
-		f.Cluster.explainByStandby(&r.Findings[i])
+		f.Cluster.explainByStandby(&r.Findings[i], f.VHosts)
 		f.Cluster.explainByOpenFiles(&r.Findings[i])
 	}
 	switch {

@@ -1,13 +1,26 @@
 package doctor
 
-import "github.com/warrenmq/warren/internal/health"
+import (
+	"fmt"
+	"github.com/warrenmq/warren/internal/health"
+	"slices"
+)
 
-// explainByStandby adapts a finding to the cluster's role in its pair.
-func (c *Cluster) explainByStandby(f *Finding) {
+// maxNamedBehind limits the queues in a finding. The status of the pair has all of them.
+const maxNamedBehind = 20
+
+// explainByStandby adapts a finding to the cluster's role in its pair. It names only queues in the given virtual hosts.
+func (c *Cluster) explainByStandby(f *Finding, vhosts []string) {
 	lost := f.Kind == health.MessagesUnavailable || f.Kind == health.EntriesUnavailable || (f.Kind == "messages_discarded" && f.Cause == "corrupt")
 	switch p := &c.Health.Pair; {
 	case lost && p.Role == "primary" && p.State != "diverged":
 		f.Remedy += " " + health.LossRemedy(p.KeepsLosses)
+	case f.Kind == health.StandbyNotFollowing && p.Behind != nil:
+		visible := slices.DeleteFunc(slices.Clone(*p.Behind), func(q health.QueueBehind) bool { return !slices.Contains(vhosts, q.VHost) })
+		for _, q := range visible[:min(len(visible), maxNamedBehind)] {
+			f.Evidence = append(f.Evidence, fmt.Sprintf("The queue '%s' in vhost '%s' is behind (%s).", q.Name, q.VHost, q.Cause))
+		}
+		f.Remedy = "Bring back the groups of unavailable queues, or delete those queues. Waiting queues then catch up. " + f.Remedy
 	case f.Kind == "publishers_blocked" && p.Blocking:
 		f.Remedy = "Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag."
 	case f.Kind == health.ResourceAlarm && f.Cause == "disk" && p.Role == "standby":

@@ -32,7 +32,7 @@ func (s *Commands) Routes() []api.Route {
 		{
 			Match: "PUT /api/standby", Tag: admin, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.follow, Response: status,
 			Body: "urls:array! user:string! password:string! ca_cert:string own_urls:array own_ca_cert:string " +
-				"allow_plaintext:boolean overwrite:boolean max_lag_seconds:number",
+				"allow_plaintext:boolean overwrite:boolean recopy:boolean max_lag_seconds:number",
 		},
 		{Match: "DELETE /api/standby", Tag: admin, DryRun: api.Sandboxed, Handler: s.forget, Query: "former", Response: status},
 		{
@@ -68,7 +68,7 @@ func (s *Commands) follow(w http.ResponseWriter, r *http.Request, _ api.Params) 
 		return s.finish(w, r, status, err, "standby.follow") // without the URLs, because an unchecked one may contain a password
 	}
 	return s.finish(w, r, status, nil, "standby.follow", "urls", strings.Join(request.URLs, ","), "user", request.User,
-		"overwrite", request.Overwrite, "max_lag_seconds", request.MaxLagSeconds)
+		"overwrite", request.Overwrite, "recopy", request.Recopy, "max_lag_seconds", request.MaxLagSeconds)
 }
 
 func (s *Commands) forget(w http.ResponseWriter, r *http.Request, _ api.Params) error {

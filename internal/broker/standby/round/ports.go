@@ -80,6 +80,7 @@ type Cut struct {
 	Changed []queue.ID // the queues that have changed after the index since
 	// DeadLettering lists the queues that had a pending dead letter at any time between the start and the cut, whether changed or not.
 	DeadLettering []queue.ID
+	PassedOn      []queue.ID // see queue.Recording.PassedOn
 
 	Last         lineage.Point // the last entry; zero below level 6
 	OtherHistory bool          // the group does not have the entry that the standby has copied

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -29,6 +30,11 @@ type Ask struct {
 	// Early asks for a round without additions. A primary below level 6 ignores it.
 	Early Early `json:"early,omitempty"`
 
+	// A primary below level 7 ignores these fields. RecoveryEpochs is pair.Progress.RecoveryEpochs, and Omit lists the queues whose copies
+	// cannot or must not change.
+	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"`
+	Omit           []uint64          `json:"omit,omitempty"`
+
 	// Token names the standby's positions as of this request. If Base is not empty, the request has only the positions that have changed
 	// since the request with that token.
 	Token string `json:"token,omitempty"`
@@ -47,12 +53,13 @@ const (
 
 // Report is the standby's progress, for the primary's status.
 type Report struct {
-	Copied    bool      `json:"copied,omitempty"`
-	Point     time.Time `json:"point,omitzero"` // the Header.At of the last complete round; zero if there was none since a switchover
-	BytesLeft *uint64   `json:"bytes_left,omitempty"`
-	Error     string    `json:"error,omitempty"`
-	Stopped   bool      `json:"stopped,omitempty"`
-	GivenUp   bool      `json:"given_up,omitempty"`
+	Copied    bool        `json:"copied,omitempty"`
+	Point     time.Time   `json:"point,omitzero"` // the Header.At of the last complete round; zero if there was none since a switchover
+	BytesLeft *uint64     `json:"bytes_left,omitempty"`
+	Error     string      `json:"error,omitempty"`
+	Stopped   bool        `json:"stopped,omitempty"`
+	GivenUp   bool        `json:"given_up,omitempty"`
+	Behind    pair.Behind `json:"behind,omitzero"`
 	// RecoveryEpochs are those of the standby's own groups, which the primary needs if the roles are reversed.
 	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"`
 }
@@ -69,7 +76,7 @@ type Header struct {
 	// Resend means that the primary's node does not have the positions that Ask.Base names. The response has nothing else.
 	Resend bool `json:"resend,omitempty"`
 
-	At time.Time `json:"at,omitzero"` // when the primary received the request, in its own time
+	At time.Time `json:"at,omitzero"` // when the primary began to read the round, in its own time
 	// Indexes is the next Ask.Since if the round is completed.
 	Indexes        map[uint64]uint64 `json:"indexes,omitempty"`
 	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"` // by group; key 0 is the meta group
@@ -85,6 +92,14 @@ type Header struct {
 	Shared       uint64                   `json:"shared,omitempty"`        // see Backlog.Shared
 	TieredCopied uint64                   `json:"tiered_copied,omitempty"` // the part of Stored in tiered streams that the standby already has
 	Early        Early                    `json:"early,omitempty"`         // the round has only definitions and these removals
+
+	// Confines means that the primary has left out the queues in Ask.Omit and in the lists below, so that a queue group's failure or
+	// forced recovery need not stop the standby. It needs level 7.
+	Confines    bool     `json:"confines,omitempty"`
+	Partial     bool     `json:"partial,omitempty"`     // the round lacks a queue, or a group that is in use
+	Unavailable []uint64 `json:"unavailable,omitempty"` // the queues whose group has not responded
+	Recovered   []uint64 `json:"recovered,omitempty"`   // the queues that a forced recovery since Ask.RecoveryEpochs has affected
+	PassedOn    []uint64 `json:"passed_on,omitempty"`   // in a partial round; see Cut.PassedOn
 }
 
 // End is the last frame of a request or a response.

@@ -39,7 +39,9 @@ type Config struct {
 
 // New returns the part for checkpoints.
 func New(cfg Config) round.Part {
-	return setsync.New(setsync.Config{Name: "the checkpoints of shovels and federation links", Store: store{cfg}, Memory: cfg.Memory})
+	return setsync.New(setsync.Config{
+		Name: "the checkpoints of shovels and federation links", Store: store{cfg}, NeedsAllQueues: true, Memory: cfg.Memory,
+	})
 }
 
 // store is the set of checkpoints. A key has the worker's kind, virtual host and name. A value has the revision and the checkpoint,

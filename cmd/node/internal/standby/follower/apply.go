@@ -55,10 +55,17 @@ func (c *copier) beginRemovals(ctx context.Context, h round.Header) error {
 	if h.Definitions != c.definitions.imported {
 		return fmt.Errorf("%w: the round lacks the changed definitions", round.ErrMalformed)
 	}
-	for _, part := range c.parts {
+	for i, part := range c.parts {
+		if h.Partial && round.NeedsAllQueues(c.cfg.Parts[i]) {
+			continue
+		}
 		if err := part.Finish(ctx); err != nil {
 			return err
 		}
+	}
+	if h.Partial { // a deleted queue or route may hold or need a message whose next queue is not copied
+		h.Recovered = nil
+		return c.noteBehind(&c.progress, &h) // again, for the routes that the round has added
 	}
 	return c.definitions.applyPostponed(ctx)
 }
@@ -72,6 +79,8 @@ func (c *copier) applyFrame(ctx context.Context, h round.Header, f round.Frame) 
 		return c.queues.create(ctx)
 	case f.Kind == round.KindPart && f.Key < uint64(len(c.parts)):
 		return c.parts[f.Key].Apply(ctx, f.Data)
+	case f.Kind == round.KindRemoval && c.withholds(&h, f.Key):
+		return nil
 	case f.Kind == round.KindAddition, f.Kind == round.KindRemoval:
 		return c.writePiece(ctx, f)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // following runs a test on a pair at level 6 that has a recovery point.
@@ -184,5 +185,18 @@ func TestARiskyChangeOfDefinitionsGivesUpTheRecoveryPointForItsRound(t *testing.
 		if w.sleep(10 * time.Second); w.standby.Get().Progress.GivenUp {
 			t.Errorf("the progress is %+v", w.standby.Get().Progress)
 		}
+	})
+}
+
+func TestAnEmptyGroupMayBeRecoveredOrRemoved(t *testing.T) {
+	run(t, func(w *world) {
+		w.set(func() { w.primaryLevel, w.standbyLevel, w.primaryEpochs[3] = 7, 7, 0 })
+		w.sleep(1500 * time.Millisecond)
+		w.set(func() { w.primaryEpochs[3]++ })
+		w.sleep(time.Minute)
+		w.expectBoth(standby.Following, "")
+		w.set(func() { delete(w.primaryEpochs, 3) })
+		w.sleep(time.Minute)
+		w.expectBoth(standby.Following, "")
 	})
 }

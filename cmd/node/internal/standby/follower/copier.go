@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -33,13 +34,15 @@ type copier struct {
 	since       map[uint64]uint64
 	history     string // progress.History, as the round's writes store it; empty below level 7
 	ended       bool   // the current response has nothing more to apply
+	ties        knownTies
+	notEmpty    map[uint64]bool // the held copies that are known to have messages
 }
 
 func newCopier(cfg *Config, claimed pair.State, space *spacePlan) *copier {
 	c := &copier{
 		cfg: cfg, pair: claimed, progress: claimed.Progress, writer: cfg.NewWriter(claimed), queues: newOwnQueues(cfg, claimed),
 		in: round.FrameReader{Memory: cfg.Memory.Account(budget.Receiving, "")}, memory: cfg.Memory.Account(budget.Caches, ""),
-		definitions: definitionCopy{store: cfg.Definitions, pair: claimed}, space: space,
+		definitions: definitionCopy{store: cfg.Definitions, pair: claimed}, space: space, notEmpty: make(map[uint64]bool),
 	}
 	for _, part := range cfg.Parts {
 		c.parts = append(c.parts, part.Copy(claimed))
@@ -59,11 +62,18 @@ func (c *copier) wrote(err error) error {
 	return err
 }
 
-// round runs one round, and reports whether it has moved the recovery point.
+// round runs one round, and reports whether it has copied all queues that it can.
 func (c *copier) round(ctx context.Context) (complete bool, err error) {
 	asked := c.cfg.Now()
+	c.queues.probe(ctx)
 	if err = c.queues.refresh(ctx); err == nil {
 		err = c.recoverHistory(ctx)
+	}
+	if err == nil {
+		var restarted bool
+		if restarted, err = c.restartCopies(ctx); restarted && err == nil {
+			return false, nil
+		}
 	}
 	if err != nil {
 		c.fail(ctx, err)
@@ -94,9 +104,11 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 	}
 	next := c.progress
 	next.History, next.LostRetained = header.History, header.LostRetained
-	if next.Error = ""; complete {
+	if next.Error = ""; complete && header.Partial { // c.since stays, so that later rounds repeat what was left out
+		next.Behind.Point, next.Behind.PrimaryPoint = asked, header.At
+	} else if complete {
 		next.Point, next.PrimaryPoint, next.Final, next.BytesLeft = asked, header.At, header.Final, new(uint64(0))
-		next.GivenUp, c.since = false, header.Indexes
+		next.GivenUp, next.Behind, c.since, c.ties = false, pair.Behind{}, header.Indexes, knownTies{}
 	}
 	return complete, c.store(ctx, next)
 }
@@ -104,6 +116,7 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 func (c *copier) ask(ctx context.Context) (round.Header, io.ReadCloser, error) {
 	request := c.newRequest()
 	request.Definitions, request.Since, request.History = c.definitions.digest(), c.since, c.progress.History
+	request.RecoveryEpochs, request.Omit = c.progress.RecoveryEpochs, union(c.progress.Behind.Held, c.queues.unavailable)
 	request.Early = c.space.next(c.queues.stored.all, c.cfg.DiskShortage())
 	c.queues.describe(request)
 	for _, part := range c.parts {
@@ -123,7 +136,7 @@ func (c *copier) newRequest() *round.Request {
 		Pair: c.pair.ID, Generation: c.pair.Generation, Level: c.cfg.Level(),
 		Report: round.Report{
 			Copied: p.Copied(), Point: p.PrimaryPoint, BytesLeft: p.BytesLeft, Error: p.Error, Stopped: p.Stopped, RecoveryEpochs: epochs,
-			GivenUp: p.GivenUp,
+			GivenUp: p.GivenUp, Behind: p.Behind,
 		},
 	}}
 }
@@ -186,8 +199,11 @@ func (c *copier) begin(ctx context.Context, h round.Header) error {
 		}
 		return stopError{err}
 	}
+	if err := c.noteBehind(&next, &h); err != nil {
+		return err
+	}
 	givesUp := h.Early != round.NotEarly && next.Copied() && !next.GivenUp
-	if len(next.RecoveryEpochs) == len(h.RecoveryEpochs) && h.Bytes < longRoundBytes && !givesUp &&
+	if maps.Equal(next.RecoveryEpochs, h.RecoveryEpochs) && !h.Partial && h.Bytes < longRoundBytes && !givesUp &&
 		!advancesHistory(&next, &h, c.definitions.digest()) {
 		return nil
 	}

@@ -85,7 +85,7 @@ func run(t *testing.T, test func(*world)) {
 
 func (w *world) newSource() *source.Source {
 	return source.New(source.Config{
-		Store: w.primary, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}}, Now: time.Now,
+		Store: w.primary, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}}, Now: time.Now, Uses: w.uses,
 		RecoveryEpochs: func() (m map[uint64]uint64) { w.set(func() { m = maps.Clone(w.primaryEpochs) }); return m },
 		Level:          func() (n uint64) { w.set(func() { n = w.primaryLevel }); return n },
 		MetaLineage: func(lineage.Point) (last lineage.Point, same bool) {
@@ -110,11 +110,14 @@ func (w *world) newFollower(s *source.Source) *follower.Follower {
 		BeginRound:        func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
 		View:              func(read func(*topology.Topology)) { read(defined) },
 		RecoveryEpochs:    func() (m map[uint64]uint64) { w.set(func() { m = map[uint64]uint64{1: w.recoveries, 2: 0} }); return m },
+		Uses:              w.uses,
 		MetaRecoveryEpoch: func() uint64 { return 0 },
 		DiskShortage:      func() (n uint64) { w.set(func() { n = w.shortage }); return n },
 		Level:             func() (n uint64) { w.set(func() { n = w.standbyLevel }); return n }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
 }
+
+func (*world) uses() map[uint64]round.Use { return map[uint64]round.Use{1: round.Used, 2: round.Used} }
 
 func (w *world) set(change func()) {
 	w.mu.Lock()

@@ -43,6 +43,7 @@ type Config struct {
 	View        func(func(*topology.Topology))
 	// RecoveryEpochs returns the number of forced recoveries of each of the standby's queue groups, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
+	Uses           func() map[uint64]round.Use
 	// MetaRecoveryEpoch is the same for the meta group.
 	MetaRecoveryEpoch func() uint64
 	// DiskShortage returns how far this node's free disk space is below its limit.

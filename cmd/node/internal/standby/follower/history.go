@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -25,17 +24,18 @@ var errOtherHistory = errors.New("the primary's history does not contain what th
 func checkHistory(known *pair.Progress, h *round.Header) error {
 	for _, group := range slices.Sorted(maps.Keys(known.RecoveryEpochs)) {
 		switch epoch, exists := h.RecoveryEpochs[group]; {
+		case h.Confines && group != 0: // see noteBehind; the meta group's history proves that a missing group was removed
 		case !exists:
 			return errOtherHistory
 		case epoch == known.RecoveryEpochs[group]:
 		case group == 0:
 			return errors.New("the primary's meta group was recovered by force, and may have lost definitions that the standby has")
 		default:
-			return fmt.Errorf("queue group %d of the primary was recovered by force, and may have lost messages that the standby has", group)
+			return errors.New(describeRecovery(known.RecoveryEpochs, h.RecoveryEpochs))
 		}
 	}
 	for group := range known.History { // empty if the primary was below level 6, or this is the first round
-		if _, exists := h.History[group]; !exists {
+		if _, exists := h.History[group]; !exists && (!h.Confines || group == 0) {
 			return errOtherHistory
 		}
 	}
@@ -78,13 +78,17 @@ func encodeHistory(history map[uint64]lineage.Point) string {
 func (c *copier) recoverHistory(ctx context.Context) error {
 	later := make(map[uint64]lineage.Point)
 	for _, encoded := range c.queues.histories {
+		metaIsLater := false // group 0 comes first
 		for r := varint.NewReader([]byte(encoded)); r.Len() > 0; {
 			group, p := r.Uvarint(), lineage.Point{Term: r.Uvarint(), Began: r.Varint(), Index: r.Uvarint()}
 			if r.Failed() {
 				return stopError{ownLoss{errors.New("a queue group of the standby has an invalid record of the primary's history")}}
 			}
+			if _, listed := c.progress.History[group]; !listed && !metaIsLater && group != 0 { // the primary has removed that group since
+				continue
+			}
 			if known := cmp.Or(later[group], c.progress.History[group]); p.Term > known.Term || (p.Term == known.Term && p.Index > known.Index) {
-				later[group] = p
+				later[group], metaIsLater = p, metaIsLater || group == 0
 			}
 		}
 	}

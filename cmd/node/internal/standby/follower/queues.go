@@ -20,6 +20,9 @@ type ownQueues struct {
 	cfg  *Config
 	pair pair.State
 
+	down        []uint64 // the groups that have not responded in this round
+	unavailable []uint64 // their queues, by the primary's IDs and sorted
+
 	stored    storedSize
 	histories []string                    // the queue.FreezeState.History of each group
 	read      map[uint64]uint64           // the index at which each group was last read
@@ -38,9 +41,31 @@ func newOwnQueues(cfg *Config, p pair.State) *ownQueues {
 
 func (o *ownQueues) bytes() int64 { return int64(len(o.positions)) * round.PositionBytes }
 
-// refresh freezes every group in this epoch, and reads the positions that have changed.
+func (o *ownQueues) localID(source uint64) queue.ID { return queue.ID(int64(source) + o.pair.Shift) }
+func (o *ownQueues) sourceID(id queue.ID) uint64    { return uint64(int64(id) - o.pair.Shift) }
+
+// in returns the primary's IDs of the copies in some groups, in ascending order.
+func (o *ownQueues) in(groups ...uint64) (ids []uint64) {
+	o.cfg.View(func(t *topology.Topology) {
+		for _, group := range groups {
+			for _, q := range t.QueuesIn(group) {
+				ids = append(ids, o.sourceID(q.ID))
+			}
+		}
+	})
+	return union(ids)
+}
+
+// probe finds the groups that a round must do without.
+func (o *ownQueues) probe(ctx context.Context) {
+	o.down = round.Unavailable(ctx, o.cfg.Groups, slices.Sorted(maps.Keys(o.cfg.RecoveryEpochs())), o.cfg.Uses())
+	o.unavailable = o.in(o.down...)
+}
+
+// refresh freezes every available group in this epoch, and reads the positions that have changed.
 func (o *ownQueues) refresh(ctx context.Context) error {
-	groups := slices.Sorted(maps.Keys(o.cfg.RecoveryEpochs()))
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(o.cfg.RecoveryEpochs())), func(id uint64) bool { return slices.Contains(o.down, id) })
+	maps.DeleteFunc(o.read, func(id, _ uint64) bool { return !slices.Contains(groups, id) })
 	statuses := make([]round.GroupStatus, len(groups))
 	err := each(groups, func(i int) (err error) {
 		statuses[i], err = o.frozenStatus(ctx, groups[i])
@@ -99,7 +124,7 @@ func (o *ownQueues) describe(r *round.Request) {
 	}
 	for _, id := range slices.Sorted(ids) {
 		if p, exists := o.positions[id]; exists {
-			r.Positions = append(r.Positions, round.QueuePosition{Queue: queue.ID(int64(id) - o.pair.Shift), Position: p})
+			r.Positions = append(r.Positions, round.QueuePosition{Queue: queue.ID(o.sourceID(id)), Position: p})
 		}
 	}
 	o.base, o.sent, o.unsent = "", r.Token, make(map[queue.ID]struct{})
@@ -111,7 +136,7 @@ func (o *ownQueues) received() { o.base = o.sent }
 // target returns the standby's copy of a queue of the primary.
 func (o *ownQueues) target(source uint64, history string) (target round.Target, err error) {
 	o.cfg.View(func(t *topology.Topology) {
-		if q := t.QueueByID(queue.ID(int64(source) + o.pair.Shift)); q != nil && q.Group != 0 && int64(source) > 0 {
+		if q := t.QueueByID(o.localID(source)); q != nil && q.Group != 0 && int64(source) > 0 {
 			target = round.Target{Queue: q.ID, Group: q.Group, Name: q.Name, History: history}
 		} else {
 			err = fmt.Errorf("%w: the round has data for queue %d, which the definitions lack", round.ErrMalformed, source)
@@ -128,6 +153,9 @@ func (o *ownQueues) create(ctx context.Context) error {
 	if err := o.refresh(ctx); err != nil { // the import may have created groups
 		return err
 	}
+	if slices.ContainsFunc(o.in(o.down...), func(id uint64) bool { return !contains(o.unavailable, id) }) {
+		return fmt.Errorf("a new queue's copy is in one of the queue groups %v, which have no leader; the next round leaves it out", o.down)
+	}
 	missing := make(map[uint64][]queue.Command)
 	o.cfg.View(func(t *topology.Topology) {
 		maps.DeleteFunc(o.positions, func(id queue.ID, _ queue.Position) bool { return t.QueueByID(id) == nil })
@@ -142,17 +170,25 @@ func (o *ownQueues) create(ctx context.Context) error {
 	groups := slices.Sorted(maps.Keys(missing))
 	return each(groups, func(i int) error {
 		for commands := range slices.Chunk(missing[groups[i]], createdPerEntry) {
-			batch := queue.EncodeCommands(append([]queue.Command{queue.Mirroring{Epoch: o.pair.Epoch}}, commands...)...)
-			results, err := o.cfg.Groups.Propose(ctx, groups[i], batch)
-			if err != nil {
+			if _, err := o.commit(ctx, groups[i], commands...); err != nil {
 				return err
-			}
-			if len(results) == 0 || results[0].Status != queue.Applied {
-				return pair.ErrChanged
 			}
 		}
 		return nil
 	})
+}
+
+// commit applies commands to a frozen group, and returns their results.
+func (o *ownQueues) commit(ctx context.Context, group uint64, commands ...queue.Command) ([]queue.Result, error) {
+	batch := queue.EncodeCommands(append([]queue.Command{queue.Mirroring{Epoch: o.pair.Epoch}}, commands...)...)
+	results, err := o.cfg.Groups.Propose(ctx, group, batch)
+	if err != nil {
+		return nil, err
+	}
+	if len(results) <= len(commands) || results[0].Status != queue.Applied {
+		return nil, pair.ErrChanged
+	}
+	return results[1:], nil
 }
 
 // each runs a step for all groups at once, with each group's index in the list. It returns the error of the first group that has one.

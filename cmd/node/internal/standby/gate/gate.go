@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -33,6 +34,7 @@ type Gate struct {
 	AwaitVisible func(context.Context) error
 	// FindLeftovers is topology.Topology.Leftovers.
 	FindLeftovers func() []string
+	View          func(func(*topology.Topology))
 
 	cleanEpoch atomic.Uint64 // an epoch of the pair in which there are no leftovers
 }
@@ -97,6 +99,10 @@ func (g *Gate) Health() health.Pair {
 	s, now := g.Store.Get(), g.Now()
 	p := health.Pair{Refusal: standby.Refusal(s), Blocking: standby.BlocksPublishers(s, now), Leftovers: len(g.Leftovers())}
 	p.FormerPromoted = s.FormerPromoted()
+	var behind []health.QueueBehind
+	for _, q := range g.Behind() {
+		behind, p.Behind = append(behind, health.QueueBehind(q)), &behind
+	}
 	if s.Role == pair.Primary {
 		if p.Suspended = s.MaxLagSuspended; s.Peer.Role == pair.Standby && s.Peer.Generation == s.Generation {
 			p.Faults = s.Peer.Faults

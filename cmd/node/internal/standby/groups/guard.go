@@ -95,7 +95,7 @@ func (c *guarded) Started() round.GroupStatus { return c.inner.Started() }
 
 func (c *guarded) Cut(ctx context.Context, copied lineage.Point) (cut round.Cut, err error) {
 	err = c.call(ctx, func(ctx context.Context) (err error) {
-		if err = catchUp(ctx, c.replica, false); err == nil {
+		if err = catchUp(ctx, c.replica, false, round.Skipped(c.ctx)); err == nil {
 			cut, err = c.inner.Cut(ctx, copied)
 		}
 		return err

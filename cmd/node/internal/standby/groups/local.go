@@ -68,10 +68,10 @@ func (l *local) current(ctx context.Context, group uint64) (replica, error) {
 //
 // The start trusts the Raft lease, so that busy groups do not record while an idle one waits for a heartbeat. The cut does not, and thereby
 // also exposes a start at a deposed leader.
-func catchUp(ctx context.Context, r replica, trustLease bool) error {
+func catchUp(ctx context.Context, r replica, trustLease bool, skipped []uint64) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, stepTimeout, errTimeout)
 	defer cancel()
-	if err := r.AwaitCommitted(ctx, trustLease); err != nil {
+	if err := r.AwaitCommitted(ctx, trustLease); err != nil || len(skipped) > 0 { // see round.Skipping
 		return err
 	}
 	if err := r.AwaitTransactions(ctx); err != nil {
@@ -85,7 +85,7 @@ func (l *local) start(ctx, lifetime context.Context, group, since uint64) (round
 	if err != nil {
 		return nil, err
 	}
-	if err := catchUp(ctx, r, true); err != nil {
+	if err := catchUp(ctx, r, true, round.Skipped(lifetime)); err != nil {
 		return nil, err
 	}
 	if !l.takeSlot(group) {

@@ -96,7 +96,7 @@ func (r remote) start(ctx, lifetime context.Context, group, since uint64) (_ rou
 		c.cancel(err)
 		return nil, err
 	}
-	request := &pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_START, Group: group, Since: since}
+	request := &pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_START, Group: group, Since: since, Skipped: round.Skipped(lifetime)}
 	if err := c.step(request, intoStatus(&c.started)); err != nil {
 		return nil, err
 	}
@@ -146,6 +146,7 @@ func (c *remoteCapture) Cut(ctx context.Context, copied lineage.Point) (cut roun
 	err = c.step(&pb.StandbyRequest{Step: pb.StandbyStep_STANDBY_STEP_CUT, Copied: toPoint(copied)}, func(r *pb.StandbyReply) error {
 		cut.Last, cut.OtherHistory = fromPoint(r.Last), r.OtherHistory
 		cut.Changed, cut.DeadLettering = appendNumbers(cut.Changed, r.Changed), appendNumbers(cut.DeadLettering, r.DeadLettering)
+		cut.PassedOn = appendNumbers(cut.PassedOn, r.PassedOn)
 		return nil
 	})
 	return cut, err

@@ -72,7 +72,8 @@ func (s *server) capture(stream captureStream) error {
 	if r.Step != pb.StandbyStep_STANDBY_STEP_START {
 		return unexpected(r.Step)
 	}
-	c, err := s.local.start(stream.Context(), stream.Context(), r.Group, r.Since)
+	ctx := round.Skipping(stream.Context(), r.Skipped)
+	c, err := s.local.start(ctx, ctx, r.Group, r.Since)
 	if err != nil {
 		return err
 	}
@@ -138,6 +139,11 @@ func (send sender) status(s round.GroupStatus) error {
 func (send sender) cut(cut round.Cut) error {
 	for part := range slices.Chunk(cut.Changed, listPart) {
 		if err := send(&pb.StandbyReply{More: true, Changed: appendNumbers[uint64](nil, part)}); err != nil {
+			return err
+		}
+	}
+	for part := range slices.Chunk(cut.PassedOn, listPart) {
+		if err := send(&pb.StandbyReply{More: true, PassedOn: appendNumbers[uint64](nil, part)}); err != nil {
 			return err
 		}
 	}

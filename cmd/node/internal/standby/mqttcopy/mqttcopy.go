@@ -39,7 +39,7 @@ type Config struct {
 	GroupOf func(queue.ID) uint64
 	// Unfinished is mqttstate.FlowStore.Unfinished.
 	Unfinished func(ctx context.Context, group uint64) ([]queue.FlowRecord, error)
-	// RecoveryEpochs returns the recovery epoch of each queue group.
+	// RecoveryEpochs returns the recovery epoch of each queue group that is in use.
 	RecoveryEpochs func() map[uint64]uint64
 	// Propose is round.Groups.Propose.
 	Propose func(ctx context.Context, group uint64, batch []byte) ([]queue.Result, error)

@@ -79,6 +79,9 @@ func (s *sessions) View(ctx context.Context, p pair.State) (setsync.View, error)
 func (v *sessionView) readFlows(ctx context.Context) error {
 	v.epochs, v.flows = v.cfg.RecoveryEpochs(), make(map[flowKey]*queue.FlowRecord)
 	for _, group := range slices.Sorted(maps.Keys(v.epochs)) {
+		if slices.Contains(round.Skipped(ctx), group) {
+			continue
+		}
 		records, err := v.cfg.Unfinished(ctx, group)
 		if err != nil {
 			return err

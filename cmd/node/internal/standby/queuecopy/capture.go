@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -127,6 +128,7 @@ func (c *Capture) Cut(_ context.Context, copied lineage.Point) (cut round.Cut, e
 	err = c.locked(func() (err error) {
 		cut.Last, cut.OtherHistory = c.state.Lineage().Last(), !c.state.Lineage().Contains(copied)
 		cut.Changed, cut.DeadLettering, err = c.recording.Cut()
+		cut.PassedOn = slices.DeleteFunc(slices.Clone(cut.Changed), func(id queue.ID) bool { return !c.recording.PassedOn(id) })
 		return err
 	})
 	if err == nil {

@@ -33,6 +33,9 @@ func (r *Roles) describe(s pair.State, err error) (standby.Status, error) {
 	if r.cfg.Leftovers != nil {
 		status.Leftovers = r.cfg.Leftovers()
 	}
+	if r.cfg.Behind != nil {
+		status.QueuesBehind = r.cfg.Behind()
+	}
 	return status, nil
 }
 

@@ -63,6 +63,9 @@ func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.F
 		if _, last := r.cfg.Cluster.Queues(); o.NewCopy && last != o.Standby.Shift {
 			return false, errQueueDeclared
 		}
+		if request.Recopy && len(s.Progress.Behind.Held) > 0 {
+			s.Recopy = s.Progress.Behind.HeldAt
+		}
 		return true, s.Follow(o.Offer, accepted, request.CACert, r.cfg.Cluster.Now())
 	})
 	if err != nil {

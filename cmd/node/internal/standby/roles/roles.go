@@ -42,7 +42,7 @@ type Cluster interface {
 	HasUser(name string) bool
 	// URLs returns the management URLs of the nodes.
 	URLs(ctx context.Context) []string
-	// Groups lists the queue groups.
+	// Groups lists the queue groups that are in use.
 	Groups() []uint64
 	// Thawed reports whether a queue group has reached the given epoch and is not frozen.
 	Thawed(ctx context.Context, group, epoch uint64) (bool, error)
@@ -50,7 +50,7 @@ type Cluster interface {
 	AwaitSettled(ctx context.Context) error
 }
 
-// Config holds the dependencies of Roles. All but Leftovers are required.
+// Config holds the dependencies of Roles. All but Leftovers and Behind are required.
 type Config struct {
 	Store   standby.Store
 	Caller  standby.Caller
@@ -58,6 +58,7 @@ type Config struct {
 	Checker Checker
 	// Leftovers returns standby.Status.Leftovers. It may be nil.
 	Leftovers func() []string
+	Behind    func() []standby.QueueBehind // returns standby.Status.QueuesBehind
 	// DefaultUser is the cluster's default user. If it exists, it becomes a local user when the cluster joins a pair as the standby.
 	DefaultUser string
 	// Follow copies the primary until ctx ends. It runs while this node leads the meta group of a standby.

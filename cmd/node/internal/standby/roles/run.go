@@ -153,7 +153,7 @@ func (r *Roles) step(ctx context.Context, s pair.State) (again time.Duration, er
 // endSwitchover completes the active attempt, or aborts it if it can no longer succeed.
 func (r *Roles) endSwitchover(s *pair.State) bool {
 	now := r.cfg.Cluster.Now()
-	hopeless := s.Progress.Stopped || !now.Before(s.Switchover.Deadline)
+	hopeless := s.Progress.NeedsOperator() || !now.Before(s.Switchover.Deadline)
 	return s.CompleteSwitchover(now) || (hopeless && s.AbortSwitchover(s.Switchover.Attempt))
 }
 

@@ -61,10 +61,10 @@ func (r *Roles) Switchover(ctx context.Context, request standby.SwitchoverReques
 }
 
 func lastError(s *pair.State) string {
-	if s.Progress.Error == "" {
+	if s.Progress.Problem() == "" {
 		return ""
 	}
-	return "; the last round failed: " + s.Progress.Error
+	return "; the last round failed: " + s.Progress.Problem()
 }
 
 // previewSwitchover makes the checks of a switchover. It reports a lag instead of waiting for it to fall.
@@ -182,7 +182,7 @@ func (r *Roles) awaitSmallLag(ctx context.Context, deadline time.Time) (pair.Sta
 		now := r.cfg.Cluster.Now()
 		lag, known := s.Lag(now)
 		switch {
-		case s.Role != pair.Standby, s.Progress.Stopped, s.Progress.Copied() && known && lag <= switchoverLag:
+		case s.Role != pair.Standby, s.Progress.NeedsOperator(), s.Progress.Copied() && known && lag <= switchoverLag:
 			return s, nil
 		case !now.Before(deadline):
 			return s, standby.Conflict("the switchover was not started, because the standby has not caught up to within %v; "+

@@ -44,8 +44,9 @@ type Config struct {
 	Name  string // what the items are, for errors
 	Store Store
 	// AfterCut lets the primary read the set while it sends. Otherwise it reads the changes before the cut, and keeps them in memory.
-	AfterCut bool
-	Memory   *budget.Budget
+	AfterCut       bool
+	NeedsAllQueues bool // see round.NeedsAllQueues
+	Memory         *budget.Budget
 }
 
 // Part implements round.Part.
@@ -56,6 +57,9 @@ type Part struct {
 
 // New returns the part for a set.
 func New(cfg Config) *Part { return &Part{cfg: cfg} }
+
+// NeedsAllQueues serves round.NeedsAllQueues.
+func (p *Part) NeedsAllQueues() bool { return p.cfg.NeedsAllQueues }
 
 // Copy implements round.Part.
 func (p *Part) Copy(state pair.State) round.PartCopy { return &receiver{cfg: &p.cfg, pair: state} }

@@ -117,6 +117,9 @@ var errLostRetained = errors.New("the primary has just lost retained MQTT messag
 // sendParts sends no piece that was read after a loss of retained messages. The header of the next round then stops the standby.
 func (s *snapshot) sendParts(ctx context.Context, out *round.FrameWriter) error {
 	for i, part := range s.parts {
+		if s.header.Partial && round.NeedsAllQueues(s.cfg.Parts[i]) {
+			continue
+		}
 		early, is := part.(interface{ ReadBeforeCut() bool })
 		checked := s.header.History != nil && !(is && early.ReadBeforeCut())
 		err := part.Send(ctx, func(piece []byte) error {

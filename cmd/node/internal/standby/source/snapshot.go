@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -24,6 +23,7 @@ type snapshot struct {
 	cfg     *Config
 	request *round.Request
 	pair    pair.State
+	scope
 
 	header round.Header
 	export round.Export
@@ -55,6 +55,8 @@ func (s *snapshot) take(ctx context.Context, positions map[queue.ID]queue.Positi
 	if len(s.request.Cursors) < len(s.cfg.Parts) {
 		return fmt.Errorf("%w: the standby cannot copy all of the primary's state; upgrade the standby", standby.ErrConflict)
 	}
+	s.findGroups(ctx)
+	ctx = round.Skipping(ctx, s.needed)
 	if err := s.start(ctx); err != nil {
 		return err
 	}
@@ -68,8 +70,15 @@ func (s *snapshot) take(ctx context.Context, positions map[queue.ID]queue.Positi
 	if err := s.readDefinitions(ctx); err != nil {
 		return err
 	}
+	if err := s.findQueues(ctx, positions); err != nil {
+		return err
+	}
 	err := each(s.groups, func(g *groupCapture) (err error) {
-		if g.cut, err = g.Cut(ctx, s.request.History[g.id]); err != nil || g.cut.OtherHistory {
+		copied := s.request.History[g.id]
+		if s.recovered[g.id] { // the round has no queue that was copied from the earlier history
+			copied = lineage.Point{}
+		}
+		if g.cut, err = g.Cut(ctx, copied); err != nil || g.cut.OtherHistory {
 			return err
 		}
 		return s.selectQueues(ctx, g, positions)
@@ -89,9 +98,6 @@ func (s *snapshot) take(ctx context.Context, positions map[queue.ID]queue.Positi
 }
 
 func (s *snapshot) start(ctx context.Context) error {
-	for _, id := range slices.Sorted(maps.Keys(s.cfg.RecoveryEpochs())) {
-		s.groups = append(s.groups, &groupCapture{id: id})
-	}
 	return each(s.groups, func(g *groupCapture) error {
 		capture, err := s.cfg.Groups.Start(ctx, g.id, s.request.Since[g.id])
 		if err == nil {
@@ -101,15 +107,17 @@ func (s *snapshot) start(ctx context.Context) error {
 	})
 }
 
-var errNewGroup = errors.New("a queue group was created during the round")
+var errGroupsChanged = errors.New("a queue group was created, recovered or given its first queue during the round")
 
 func (s *snapshot) readDefinitions(ctx context.Context) (err error) {
 	if s.export, err = s.cfg.Definitions.Export(ctx); err != nil {
 		return err
 	}
 	epochs := s.cfg.RecoveryEpochs()
-	if len(epochs) != len(s.groups) { // groups are never deleted
-		return errNewGroup
+	for group, epoch := range epochs {
+		if before, known := s.epochs[group]; !known || before != epoch {
+			return errGroupsChanged
+		}
 	}
 	epochs[0] = s.export.RecoveryEpoch
 	s.header.RecoveryEpochs, s.header.Definitions = epochs, s.export.Digest
@@ -121,7 +129,7 @@ func (s *snapshot) readDefinitions(ctx context.Context) (err error) {
 func (s *snapshot) selectQueues(ctx context.Context, g *groupCapture, positions map[queue.ID]queue.Position) (err error) {
 	var queues []round.QueuePosition
 	for _, id := range rotated(g.cut.Changed, s.header.At) {
-		if s.export.Queues[id] == g.id {
+		if s.export.Queues[id] == g.id && !s.omitted[id] {
 			queues = append(queues, round.QueuePosition{Queue: id, Position: positions[id]})
 		}
 	}
@@ -137,7 +145,7 @@ func (s *snapshot) selectQueues(ctx context.Context, g *groupCapture, positions 
 var errDraining = errors.New("a deleted queue on the primary still has messages to dead-letter; check that their target queues accept them")
 
 func (s *snapshot) summarize() {
-	final := s.pair.Frozen && s.pair.Switchover.Active
+	final := s.pair.Frozen && s.pair.Switchover.Active && !s.header.Partial
 	s.header.Indexes = make(map[uint64]uint64, len(s.groups))
 	for _, g := range s.groups {
 		started := &g.started
@@ -145,6 +153,12 @@ func (s *snapshot) summarize() {
 		s.header.Bytes += g.backlog.Bytes
 		final = final && started.Frozen && started.Epoch == s.pair.Epoch && started.Prepared == 0
 		s.diverged = cmp.Or(s.diverged, g.diverged)
+		if s.header.Partial { // the standby deletes no queue then
+			for _, id := range g.cut.PassedOn {
+				s.header.PassedOn = append(s.header.PassedOn, uint64(id))
+			}
+			continue
+		}
 		for _, id := range g.cut.DeadLettering {
 			// The standby would delete such a queue, while the targets of its dead letters may have been cut without them.
 			if _, copied := s.export.Queues[id]; !copied && !s.cfg.Defined(id) {
@@ -168,6 +182,14 @@ func (s *snapshot) describeHistory() {
 		h.Shared += g.backlog.Shared
 		h.TieredCopied += g.started.Tiered - min(g.backlog.Tiered, g.started.Tiered)
 		h.LostRetained += g.started.LostRetained
+	}
+	for _, group := range s.down { // its history is compared when it is back
+		if copied, known := s.request.History[group]; known && !s.recovered[group] {
+			h.History[group] = copied
+		}
+	}
+	if h.Partial { // the standby could not tell what early removals would free
+		h.Stored, h.Early = nil, round.NotEarly
 	}
 	if same {
 		s.header = h

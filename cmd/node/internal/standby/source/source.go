@@ -40,6 +40,7 @@ type Config struct {
 	Parts       []round.Part
 	// RecoveryEpochs returns the number of forced recoveries of each queue group, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
+	Uses           func() map[uint64]round.Use
 	MetaLineage    func(earlier lineage.Point) (last lineage.Point, contained bool) // see meta.MirrorStore.Lineage
 	Defined        func(queue.ID) bool                                              // reports whether a queue is in this node's definitions
 	Level          func() uint64
@@ -100,7 +101,7 @@ func (s *Source) Serve(ctx context.Context, body io.Reader, response standby.Res
 		s.logBreak(session.respondEmpty(response, round.Header{Resend: !request.ReportOnly}))
 		return nil
 	}
-	r, err := takeBesideMoves(ctx, snapshot{cfg: &s.cfg, request: request, pair: p, header: round.Header{At: at}}, session.positions)
+	r, err := takeBesideMoves(ctx, snapshot{cfg: &s.cfg, request: request, pair: p}, session.positions)
 	if err != nil {
 		return err
 	}
@@ -169,6 +170,10 @@ func (s *Source) record(ctx context.Context, p pair.State, report round.Report, 
 	progress.Reported, progress.BytesLeft, progress.RecoveryEpochs = at, report.BytesLeft, report.RecoveryEpochs
 	progress.Error, progress.Stopped = fmt.Sprintf("%.*s", maxErrorRunes, report.Error), report.Stopped
 	progress.GivenUp = report.GivenUp && s.cfg.Level() >= level.Sixth
+	if b := report.Behind; s.cfg.Level() >= level.Seventh && !b.PrimaryPoint.After(at) {
+		b.Point, b.Reason = b.PrimaryPoint, fmt.Sprintf("%.*s", maxErrorRunes, b.Reason)
+		progress.Behind = b
+	}
 	if err := s.cfg.Store.SetProgress(ctx, p, progress); err != nil { // the lag grows until a later request succeeds
 		s.cfg.Logger.Debug("cannot store the standby's progress", "error", err)
 	}

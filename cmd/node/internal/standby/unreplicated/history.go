@@ -20,6 +20,16 @@ type PositionsAtFunc func(ctx context.Context, group uint64, copied lineage.Poin
 // compareTimeout limits the retries of LimitIfDiverged.
 const compareTimeout = 15 * time.Second
 
+// ExcuseEmptyGroups lets LimitIfDiverged do without a group that is empty and does not respond, or was removed. If the meta group has gone
+// back in time, a group can look empty although it is not, so nothing is excused.
+func (c *Copied) ExcuseEmptyGroups(meta Meta, empty func(group uint64) bool) {
+	_, contained := meta.Lineage(c.history[0])
+	c.dispensable = make(map[uint64]bool)
+	for group := range c.history {
+		c.dispensable[group] = contained && empty(group)
+	}
+}
+
 // LimitIfDiverged calls LimitToSharedHistory, unless the existing groups have all history that was copied. In that case the call could only
 // add duplicates, because the messages of a queue that has moved since look like new ones. moved says whether any of the queues has ever
 // moved. If so, every group must respond. Otherwise the call is harmless, and a group that is down does not prevent the backup.
@@ -65,7 +75,7 @@ func (c *Copied) dropPositionsAhead(ctx context.Context, leaders round.Groups, g
 func (c *Copied) diverged(ctx context.Context, leaders Groups, existing []uint64) (bool, error) {
 	var failure error
 	for _, group := range slices.Sorted(maps.Keys(c.history)) {
-		if group == 0 {
+		if group == 0 || (c.dispensable[group] && !slices.Contains(existing, group)) {
 			continue
 		}
 		if !slices.Contains(existing, group) {
@@ -75,7 +85,7 @@ func (c *Copied) diverged(ctx context.Context, leaders Groups, existing []uint64
 		if err == nil && cut.OtherHistory {
 			return true, nil
 		}
-		if err != nil && failure == nil {
+		if err != nil && failure == nil && !c.dispensable[group] {
 			failure = fmt.Errorf("cannot compare the history of queue group %d with the new primary's copy; "+
 				"start a majority of its replicas, or force its recovery: %w", group, err)
 		}

@@ -38,9 +38,8 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 	if _, contained := s.Meta.Lineage(c.History[0]); !contained {
 		return false, nil
 	}
-	delete(epochs, 0)
 	lostRetained := uint64(0)
-	for group := range epochs {
+	for group := range s.groupsInUse() {
 		status, cut, err := inspect(ctx, s.Groups, group, c.History[group])
 		if err != nil {
 			return false, fmt.Errorf("compare the history of queue group %d with the standby's copy: %w", group, err)

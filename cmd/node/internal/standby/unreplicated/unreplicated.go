@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -75,13 +76,15 @@ type Meta interface {
 	Lineage(earlier lineage.Point) (last lineage.Point, contained bool)
 }
 
-// Server serves standby.CallPositions. All fields are required.
+// Server serves standby.CallPositions. All fields but Empty are required.
 type Server struct {
 	Store  Store
 	Groups Groups
 	Meta   Meta
 	// RecoveryEpochs returns a new map with the number of forced recoveries of each queue group, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
+	// Empty reports whether a queue group is not in use.
+	Empty func(group uint64) bool
 	// Moves returns the number of ended moves of each queue that has any, after a read barrier.
 	Moves func(context.Context) (map[queue.ID]uint64, error)
 	// Defined reports whether a queue is in this node's definitions.
@@ -145,7 +148,8 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 	}
 	for _, q := range found {
 		// A lower ID belongs to a queue from before the copy. A group can have an undefined queue if the meta group has gone back in time.
-		if id := int64(q.Queue) - shift; id > 0 && s.Defined(q.Queue) {
+		// A held copy has numbers that the old primary may have used again since its forced recovery.
+		if id := int64(q.Queue) - shift; id > 0 && s.Defined(q.Queue) && !slices.Contains(promotion.Held, uint64(id)) {
 			positions = append(positions, position{queue.ID(id), q.Next, q.Scheduled, q.DeadLetter})
 		}
 	}
@@ -165,7 +169,7 @@ func (s Server) promotedPositions(ctx context.Context) ([]round.QueuePosition, e
 			return nil, err
 		}
 		var all []round.QueuePosition
-		for group := range s.RecoveryEpochs() {
+		for group := range s.groupsInUse() {
 			found, err := s.Groups.PromotedPositions(ctx, group)
 			if err != nil {
 				return nil, fmt.Errorf("read the positions of queue group %d: %w", group, err)
@@ -179,6 +183,12 @@ func (s Server) promotedPositions(ctx context.Context) ([]round.QueuePosition, e
 	return nil, errMoving
 }
 
+func (s Server) groupsInUse() map[uint64]uint64 {
+	groups := s.RecoveryEpochs()
+	maps.DeleteFunc(groups, func(group, _ uint64) bool { return s.Empty != nil && s.Empty(group) })
+	return groups
+}
+
 // Copied describes what the standby had received.
 type Copied struct {
 	Positions     map[queue.ID]queue.Position // by the fenced cluster's IDs; a missing queue was not copied, or has lost messages or was deleted
@@ -187,9 +197,10 @@ type Copied struct {
 	// NothingToSave is set if the cluster was fenced as a standby, and its primary has confirmed that it has lost nothing of that copy.
 	NothingToSave bool
 
-	history  map[uint64]lineage.Point     // see pair.Promotion
-	lowered  uint64                       // the sum of the lowered positions, plus 1 for each dropped one
-	overlaps map[queue.ID]standby.Overlap // of the queues with such a position
+	history     map[uint64]lineage.Point     // see pair.Promotion
+	dispensable map[uint64]bool              // see ExcuseEmptyGroups
+	lowered     uint64                       // the sum of the lowered positions, plus 1 for each dropped one
+	overlaps    map[queue.ID]standby.Overlap // of the queues with such a position
 }
 
 // drop distrusts a position, so that the whole queue is saved.
