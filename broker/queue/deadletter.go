@@ -86,7 +86,7 @@ func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, w
 			if first > last {
 				return
 			}
-			end = x.base + uint64(x.settled.next(uint32(first-x.base), uint32(last-x.base)+1)) - 1
+			end = x.base + uint64(x.settled.Next(uint32(first-x.base), uint32(last-x.base)+1)) - 1
 		}
 		count := uint32(end-first) + 1
 		dead := &extra{death: &death{reason: why, at: m.at}}

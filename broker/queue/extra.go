@@ -1,12 +1,14 @@
 package queue
 
+import "github.com/warrenmq/warren/broker/queue/internal/bitmap"
+
 // extra holds the data that few runs need: out-of-order settlements, requeue counts and per-message attributes. Bit or
 // element i belongs to sequence number base+i. Shortening the run does not change base.
 //
 // Nearby runs with equal, uniform attributes share one extra. In a backlog, most extras exist only in packed form; see packing.go.
 type extra struct {
 	base     uint64
-	settled  bitmap         // nil if the run has no settled messages
+	settled  bitmap.Bitmap  // nil if the run has no settled messages
 	returned column[uint32] // requeue counts
 	details  *details       // TTLs, priorities, sizes, failure counts and owner; nil if the run has none of these
 	death    *death         // set only for dead letters; immutable once the run is in the list

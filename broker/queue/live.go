@@ -198,7 +198,7 @@ func (s *stretch) ordinals(ordinals []uint32) []uint32 {
 	x := c.extra(s.at.run)
 	settled := x != nil && x.settled != nil
 	for n := range r.count {
-		if !settled || !x.settled.has(uint32(r.first-x.base)+n) {
+		if !settled || !x.settled.Has(uint32(r.first-x.base)+n) {
 			ordinals = append(ordinals, r.ordinal+n)
 		}
 	}

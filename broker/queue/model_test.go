@@ -562,7 +562,7 @@ func (l *list) checkShape(t rapid.TB) {
 			if r.first <= last || r.live == 0 || r.live > r.count || (r.live < r.count) != (x != nil && x.settled != nil) {
 				t.Fatalf("run %+v, %+v behind %d", r, x, last)
 			}
-			if r.live < r.count && x.settled.missing(uint32(r.first-x.base), uint32(r.last()-x.base)+1) != r.live {
+			if r.live < r.count && x.settled.Missing(uint32(r.first-x.base), uint32(r.last()-x.base)+1) != r.live {
 				t.Fatalf("run %+v counts %+v wrongly", r, x)
 			}
 			last, live = r.last(), live+uint64(r.live)

@@ -1,8 +1,9 @@
 package queue
 
 import (
-	"math/bits"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/bitmap"
 )
 
 // A run is a range of consecutive messages from one queue and one log entry. Its first and last messages are always unsettled. Settling a
@@ -19,72 +20,6 @@ type run struct {
 }
 
 func (r *run) last() uint64 { return r.first + uint64(r.count) - 1 }
-
-// bitmap is a set of small numbers; its methods take half-open intervals.
-type bitmap []uint64
-
-func newBitmap(n uint32) bitmap { return make(bitmap, (n+63)/64) }
-
-func (b bitmap) has(i uint32) bool { return b[i/64]>>(i%64)&1 != 0 }
-
-// mask selects the bits of word w that lie in [from, to).
-func mask(w, from, to uint32) uint64 {
-	m := ^uint64(0)
-	if w == from/64 {
-		m <<= from % 64
-	}
-	if w == to/64 {
-		m &= 1<<(to%64) - 1
-	}
-	return m
-}
-
-// set adds [from, to) to the set.
-func (b bitmap) set(from, to uint32) {
-	for w := from / 64; w < uint32(len(b)) && w*64 < to; w++ {
-		b[w] |= mask(w, from, to)
-	}
-}
-
-// missing counts the clear bits in [from, to).
-func (b bitmap) missing(from, to uint32) (n uint32) {
-	for w := from / 64; w < uint32(len(b)) && w*64 < to; w++ {
-		n += uint32(bits.OnesCount64(mask(w, from, to) &^ b[w]))
-	}
-	return n
-}
-
-// nextMissing returns the first clear bit at or after i. Such a bit must exist.
-func (b bitmap) nextMissing(i uint32) uint32 {
-	w := i / 64
-	free := ^b[w] & (^uint64(0) << (i % 64))
-	for free == 0 {
-		w++
-		free = ^b[w]
-	}
-	return w*64 + uint32(bits.TrailingZeros64(free))
-}
-
-// next returns the first set bit in [i, end). It returns end if no bit is set.
-func (b bitmap) next(i, end uint32) uint32 {
-	for w := i / 64; w < uint32(len(b)) && w*64 < end; w++ {
-		if in := b[w] & mask(w, i, end); in != 0 {
-			return w*64 + uint32(bits.TrailingZeros64(in))
-		}
-	}
-	return end
-}
-
-// previousMissing returns the last clear bit at or before i. Such a bit must exist.
-func (b bitmap) previousMissing(i uint32) uint32 {
-	w := i / 64
-	free := ^b[w] & (^uint64(0) >> (63 - i%64))
-	for free == 0 {
-		w--
-		free = ^b[w]
-	}
-	return w*64 + 63 - uint32(bits.LeadingZeros64(free))
-}
 
 // chunk is a short list of runs in sequence order. Chunking makes it cheap to remove a run from the middle of a long
 // queue.
@@ -229,7 +164,7 @@ func (c *chunk) settleIn(i int, first, last uint64) uint32 {
 	case first == r.first:
 		next := last + 1
 		if x != nil && x.settled != nil {
-			next = x.base + uint64(x.settled.nextMissing(uint32(next-x.base)))
+			next = x.base + uint64(x.settled.NextMissing(uint32(next-x.base)))
 		}
 		gone := uint32(next - r.first)
 		r.first, r.ordinal, r.count = next, r.ordinal+gone, r.count-gone
@@ -237,16 +172,16 @@ func (c *chunk) settleIn(i int, first, last uint64) uint32 {
 	case last == r.last():
 		end := first - 1
 		if x != nil && x.settled != nil {
-			end = x.base + uint64(x.settled.previousMissing(uint32(end-x.base)))
+			end = x.base + uint64(x.settled.PreviousMissing(uint32(end-x.base)))
 		}
 		r.count = uint32(end-r.first) + 1
 		return n
 	}
 	x = c.needExtra(i)
 	if x.settled == nil {
-		x.settled = newBitmap(uint32(r.last()-x.base) + 1)
+		x.settled = bitmap.New(uint32(r.last()-x.base) + 1)
 	}
-	x.settled.set(uint32(first-x.base), uint32(last-x.base)+1)
+	x.settled.Set(uint32(first-x.base), uint32(last-x.base)+1)
 	return n
 }
 
@@ -257,7 +192,7 @@ func (c *chunk) liveIn(i int, first, last uint64) uint32 {
 	case first == r.first && last == r.last():
 		return r.live
 	case x != nil && x.settled != nil:
-		return x.settled.missing(uint32(first-x.base), uint32(last-x.base)+1)
+		return x.settled.Missing(uint32(first-x.base), uint32(last-x.base)+1)
 	default:
 		return uint32(last-first) + 1
 	}
@@ -343,7 +278,7 @@ func (c *chunk) shareExtra(i int) {
 // nextIn returns the first unsettled message at or after seq. Run i must contain seq.
 func (c *chunk) nextIn(i int, seq uint64) uint64 {
 	if x := c.extra(i); x != nil && x.settled != nil {
-		return x.base + uint64(x.settled.nextMissing(uint32(seq-x.base)))
+		return x.base + uint64(x.settled.NextMissing(uint32(seq-x.base)))
 	}
 	return seq
 }

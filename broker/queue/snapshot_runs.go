@@ -3,6 +3,8 @@ package queue
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/warrenmq/warren/broker/queue/internal/bitmap"
 )
 
 // This file encodes and decodes the runs of a snapshot. snapshot.go describes the format.
@@ -123,7 +125,7 @@ func appendColumn[T number](dst []byte, flags *byte, flag byte, c column[T], r *
 	return dst
 }
 
-func (x *extra) settledAt(o uint32) bool { return x.settled != nil && x.settled.has(o) }
+func (x *extra) settledAt(o uint32) bool { return x.settled != nil && x.settled.Has(o) }
 
 // restore decodes the list and returns its last message number plus 1.
 func (l *list) restore(r *reader, dead bool) (end uint64, err error) {
@@ -224,15 +226,15 @@ func (r *reader) bitmap(v *run, x *extra) bool {
 	if r.Failed() {
 		return false
 	}
-	x.settled = newBitmap(v.count)
+	x.settled = bitmap.New(v.count)
 	for i := range x.settled {
 		x.settled[i] = binary.LittleEndian.Uint64(words[8*i:])
 	}
 	if rest := v.count % 64; rest > 0 && x.settled[len(x.settled)-1]>>rest != 0 {
 		return false
 	}
-	v.live = x.settled.missing(0, v.count)
-	return v.live < v.count && !x.settled.has(0) && !x.settled.has(v.count-1)
+	v.live = x.settled.Missing(0, v.count)
+	return v.live < v.count && !x.settled.Has(0) && !x.settled.Has(v.count-1)
 }
 
 // readColumn decodes the output of appendColumn. A flag of 0 means that the column was omitted. A uniform column is stored in space.

@@ -178,8 +178,8 @@ func (q *Queue) Runs(seq uint64) iter.Seq[StreamRun] {
 func (r *run) intactPart(x *extra, seq uint64) StreamRun {
 	first, count := r.first, r.count
 	if r.live < r.count {
-		from := x.settled.nextMissing(uint32(seq - x.base))
-		first, count = x.base+uint64(from), x.settled.next(from, uint32(r.last()-x.base)+1)-from
+		from := x.settled.NextMissing(uint32(seq - x.base))
+		first, count = x.base+uint64(from), x.settled.Next(from, uint32(r.last()-x.base)+1)-from
 	}
 	return StreamRun{
 		Ref: Ref{Index: r.index, Ordinal: r.ordinal + uint32(first-r.first)}, First: first, Count: count,
