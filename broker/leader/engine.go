@@ -64,7 +64,7 @@ func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{
 		cfg:        cfg,
-		log:        completeLog(cfg.Log),
+		log:        queuelog.Complete(cfg.Log),
 		browsing:   make(chan struct{}, 1),
 		loop:       loop.New(cfg.Logger, ErrNotLeading),
 		moves:      make(map[*moveMemory]struct{}),

@@ -89,7 +89,7 @@ var mayImport = map[string][]string{
 	"internal/standby":                   {"internal/standby"},
 	"internal/broker/standby":            {"internal/standby", "internal/broker/standby", "broker/queue"},
 	"internal/broker/consume":            {"broker/leader", "broker/queue"},
-	"internal/broker/queuelog":           {"broker/queue"},
+	"internal/broker/queuelog":           {"broker/queue", "internal/optional"},
 	"internal/broker/optional/grants":    {"broker/auth"},
 	"internal/broker/optional/simulator": {"broker/topology"},
 	"internal/broker/optional/tunnel":    {"broker/auth"},

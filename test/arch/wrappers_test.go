@@ -17,6 +17,7 @@ var completeInterfaces = map[string]string{
 	"edge.Deliveries":   "consume.Sink",
 	"core.Subscription": "consume.Subscription",
 	"leader.Log":        "queuelog.Log",
+	"queuelog.Basic":    "queuelog.Log",
 	"group.Entries":     "group.completeEntries",
 	"group.Transport":   "group.completeTransport",
 }

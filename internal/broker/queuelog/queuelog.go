@@ -12,14 +12,19 @@ import (
 // ErrNoSegments is the result of AppendTime for a log that has no segment files.
 var ErrNoSegments = errors.New("the log has no segment files")
 
-// Log is the complete form of leader.Log, which documents the first group of methods.
-type Log interface {
+// Basic equals leader.Log, which documents the methods.
+type Basic interface {
 	Propose(batch []byte, done func([]queue.Result, error))
 	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	Encoded(ref queue.Ref) ([]byte, error)
 	Locked(f func(*queue.State))
 	Leased() bool
 	Latency() time.Duration
+}
+
+// Log is the complete form of leader.Log.
+type Log interface {
+	Basic
 
 	// AppendTime reads the append time of a message from its segment file.
 	AppendTime(ref queue.Ref) (time.Time, error)

@@ -1,17 +1,16 @@
-package leader
+package queuelog
 
 import (
 	"context"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/broker/queuelog"
 	"github.com/warrenmq/warren/internal/optional"
 )
 
-// completeLog adapts Config.Log.
-func completeLog(l Log) queuelog.Log {
-	if complete, ok := l.(queuelog.Log); ok {
+// Complete gives a leader.Log the methods that it lacks.
+func Complete(l Basic) Log {
+	if complete, ok := l.(Log); ok {
 		return complete
 	}
 	var none logDefaults
@@ -32,7 +31,7 @@ type (
 )
 
 type adaptedLog struct {
-	Log
+	Basic
 	segmentLog
 	replicatedLog
 	pausingLog
@@ -43,7 +42,7 @@ type adaptedLog struct {
 type logDefaults struct{}
 
 func (logDefaults) AppendTime(queue.Ref) (time.Time, error) {
-	return time.Time{}, queuelog.ErrNoSegments
+	return time.Time{}, ErrNoSegments
 }
 func (logDefaults) CommitIndex(uint64) uint64                { return 0 }
 func (logDefaults) AwaitDecisionPause(context.Context) error { return nil }
