@@ -311,7 +311,7 @@ func (o *outcome) onTimeout() {
 	if len(o.left) > 0 {
 		o.silent = true
 		o.job.dead.Message = queue.Message{} // free the message, because the wait may be long
-		o.job.done(&leader.Silent{Targets: slices.Clone(o.left)})
+		o.job.done(&leader.Silent{Targets: slices.Clone(o.left), Safe: slices.Concat(o.job.dead.Safe, o.safe)})
 	}
 }
 
@@ -327,7 +327,7 @@ func (o *outcome) record(id queue.ID, err error) {
 	o.left = slices.Delete(o.left, at, at+1)
 	switch {
 	case len(o.left) > 0 && o.silent:
-		o.job.done(&leader.Silent{Targets: slices.Clone(o.left)})
+		o.job.done(&leader.Silent{Targets: slices.Clone(o.left), Safe: slices.Concat(o.job.dead.Safe, o.safe)})
 		return
 	case len(o.left) > 0:
 		return

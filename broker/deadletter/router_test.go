@@ -429,3 +429,17 @@ func TestATargetInDoubtIsLeftForARetry(t *testing.T) {
 		t.Errorf("got %v after publishing to %v, want only queue 2 and a retry for queue 3", heard, p.queues())
 	}
 }
+
+func TestAnOverdueResultNamesTheTargetsThatHaveTheMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &fakePublisher{awake: make(chan struct{})}
+		r := New(Config{Routes: &fakeRoutes{queues: []queue.ID{2, 3, 8}}, Publisher: p, Name: func(queue.ID) (string, bool) { return "", false }})
+		d, results := expired, make(chan error, 2)
+		d.Safe = []queue.ID{3}
+		r.DeadLetter(t.Context(), letters, d, func(err error) { results <- err })
+		if silent, ok := errors.AsType[*leader.Silent](<-results); !ok || !slices.Equal(silent.Safe, []queue.ID{3, 2}) {
+			t.Errorf("the result is %#v", silent)
+		}
+		close(p.awake)
+	})
+}

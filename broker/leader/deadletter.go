@@ -40,7 +40,10 @@ func (f *Full) Unwrap() error { return f.Err }
 
 // Silent is the error that lists the targets that have not responded to a dead letter in time. They may still accept the message, so it
 // must not be resent until they respond.
-type Silent struct{ Targets []queue.ID }
+type Silent struct {
+	Targets []queue.ID
+	Safe    []queue.ID // the targets that already have the message
+}
 
 func (s *Silent) Error() string { return fmt.Sprintf("target queues %v are not responding", s.Targets) }
 
@@ -82,7 +85,7 @@ func (*router) Classify(err error) (r dlx.Result) {
 		r.Full, r.Target, r.Safe = true, full.Target, full.Safe
 	}
 	if silent, ok := errors.AsType[*Silent](err); ok {
-		r.Overdue, r.Silent = true, silent.Targets
+		r.Overdue, r.Silent, r.Safe = true, silent.Targets, silent.Safe
 	}
 	return r
 }

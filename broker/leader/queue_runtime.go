@@ -40,7 +40,7 @@ type queueRuntime struct {
 func (e *Engine) newRuntime(s *queue.State, sq *queue.Queue) *queueRuntime {
 	q := &queueRuntime{e: e, id: sq.ID(), settings: sq.Settings(), lifecycle: lifecycle{used: time.Now()}}
 	if r, _ := s.Relocation(q.id); r.Phase == queue.Arriving && !e.cfg.Frozen {
-		q.arriving = r.Number
+		q.arriving, q.notes = r.Number, r.Notes
 		e.noteInherited(s, sq)
 	}
 	e.store.Seen = s.Lineage().Last()

@@ -8,32 +8,44 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
 // To its consumers, a queue's move to another group is a leader change of that queue alone. queue.Relocate has the replicated steps.
 //
-//  1. The source stops serving the queue, commits what is under way, lowers the mark, and then commits queue.Hold.
+//  1. The source stops serving the queue, commits what is under way, lowers the mark, and then commits queue.Hold with its notes.
 //  2. It ends each subscription with ErrRelocated. That event precedes the report of any settlement that followed the hold, so the edge
 //     still has those settlements.
 //  3. The edges resume the subscriptions in the group where the queue arrives. That is the source again if the move is canceled.
-//  4. That group's leader delivers nothing until every edge has done so, has exited or has timed out. It then commits queue.Serve.
+//  4. That group's leader delivers nothing until every edge has done so, has exited or has timed out. It then commits queue.Serve, and
+//     continues from the notes.
 
 // ErrRelocated means that the queue is moving or has moved to another group. The caller must look it up again.
 var ErrRelocated = errors.New("the queue is moving to another queue group")
 
+// ErrTooMuchToHandOver means that Engine.Hold has refused a queue, because its move would restart retry delays or repeat dead letters.
+var ErrTooMuchToHandOver = errors.New("the queue has too many retry delays or waiting dead letters to hand over; try again when it has fewer")
+
 const (
+	// maxNotesBytes leaves room for the rest of the copy's last step. A retry delay takes 2 to 6 bytes.
+	maxNotesBytes = 3 << 20
+	// quietPatience limits the wait for a queue to finish its transactions and settlements. It delivers nothing meanwhile.
+	quietPatience = 500 * time.Millisecond
 	// relocationPoll is how often a hold checks whether the queue is quiet, and the least time between two requests to an edge.
 	relocationPoll = 2 * time.Millisecond
-	// deadLetterPatience is how long a hold waits for the dead letters in flight. The next group sends the remaining ones again.
-	deadLetterPatience = 200 * time.Millisecond
+	// deadLetterPatience is how long a hold waits for the dead letters in flight, while deliveries go on. By then, the router has
+	// reported which targets have them.
+	deadLetterPatience = 2500 * time.Millisecond
 )
 
 // relocation is a queue's part in a move. In either state, the queue only resumes subscriptions and applies their settlements.
 type relocation struct {
 	holding    bool   // Hold is waiting for the queue to become quiet
 	arriving   uint64 // the number of the move whose edges are awaited, or 0
+	notes      string // what the previous leader has handed over, while arriving
 	operations int    // the unfinished Operate calls
 	released   []*sub // the subscriptions that were released while holding
 }
@@ -104,9 +116,11 @@ func (e *Engine) refuseRelocated(at *attachment, r Request) bool {
 // Hold stops all changes to a queue for the move with the given number. After an error, the queue may or may not be held.
 func (e *Engine) Hold(ctx context.Context, id queue.ID, number uint64) error {
 	_, err := callQueue(ctx, e, id, func(q *queueRuntime, done func(any, error)) {
-		q.holding = true
-		e.holds.Add(1)
-		e.hasHeld.Store(true)
+		if q.deadLetters.Paused {
+			done(nil, fmt.Errorf("%w: an earlier hold has not ended", ErrUnavailable))
+			return
+		}
+		q.deadLetters.Paused = true
 		h := &hold{q: q, ctx: ctx, number: number, began: time.Now()}
 		h.end = func(err error) {
 			if err == nil { // any earlier, an edge could leave a queue that the next leader still serves
@@ -114,12 +128,13 @@ func (e *Engine) Hold(ctx context.Context, id queue.ID, number uint64) error {
 					s.at.out.Send(Cancelled{Sub: s.id, Err: ErrRelocated})
 				}
 			}
-			q.holding, q.released = false, nil
-			e.holds.Add(-1)
+			if q.holding {
+				e.holds.Add(-1)
+			}
+			q.holding, q.released, q.deadLetters.Paused = false, nil, false
 			e.touched(id)
 			done(nil, err)
 		}
-		q.withdrawOffer()
 		h.awaitQuiet()
 	})
 	return err
@@ -130,24 +145,29 @@ type hold struct {
 	q      *queueRuntime
 	ctx    context.Context
 	number uint64
-	began  time.Time
+	began  time.Time // of the wait for dead letters, and then of the suspension
 	end    func(error)
 }
 
 // quiet reports whether everything that the queue has accepted is in the control batch, or is committed.
 func (h *hold) quiet() (yes bool) {
 	q := h.q
-	forwarding := q.deadLetters.InFlight() > 0 && time.Since(h.began) < deadLetterPatience
 	q.e.log.Locked(func(s *queue.State) { yes = !s.InTransaction(q.id) })
-	return yes && !forwarding && len(q.settling) == 0 && !q.hasPostponed() && q.operations == 0
+	return yes && q.holding && len(q.settling) == 0 && !q.hasPostponed() && q.operations == 0
 }
 
 func (h *hold) awaitQuiet() {
 	q, e := h.q, h.q.e
+	if !q.holding && !q.Removed() && (q.deadLetters.InFlight() == 0 || time.Since(h.began) >= deadLetterPatience) {
+		q.holding, h.began = true, time.Now()
+		e.holds.Add(1)
+		e.hasHeld.Store(true)
+		q.withdrawOffer()
+	}
 	switch {
 	case q.Removed() || q.draining():
 		h.end(ErrNoQueue)
-	case h.ctx.Err() != nil:
+	case h.ctx.Err() != nil, q.holding && time.Since(h.began) >= quietPatience && !h.quiet():
 		h.end(fmt.Errorf("%w: a transaction, a large settlement or an operator's request keeps the queue busy", ErrUnavailable))
 	case !h.quiet():
 		e.loop.At(&loop.Timer{Do: h.awaitQuiet}, time.Now().Add(relocationPoll))
@@ -162,7 +182,16 @@ func (h *hold) commit() {
 		h.awaitQuiet()
 		return
 	}
-	h.q.e.control.Submit(queue.Relocate{Queue: h.q.id, Number: h.number, Step: queue.Hold}, func(a queue.Result) {
+	q, level := h.q, uint64(0)
+	c := queue.Relocate{Queue: q.id, Number: h.number, Step: queue.Hold, Notes: string(q.deadLetters.AppendNotes(tracker.AppendNotes(nil, q.msgs)))}
+	if q.e.log.Locked(func(s *queue.State) { level = s.Level() }); level < c.Level() {
+		c.Notes = ""
+	}
+	if len(c.Notes) > maxNotesBytes {
+		h.end(ErrTooMuchToHandOver)
+		return
+	}
+	q.e.control.Submit(c, func(a queue.Result) {
 		if a.Status != queue.Applied {
 			h.end(fmt.Errorf("%w: the move has ended, or the queue is in a transaction or is being deleted", ErrUnavailable))
 			return
@@ -199,12 +228,26 @@ func (q *queueRuntime) awaitEdges() {
 		e.loop.Post(func() {
 			e.control.Submit(queue.Relocate{Queue: id, Number: number, Step: queue.Serve}, func(queue.Result) {
 				if q.arriving, q.used = 0, time.Now(); !q.Removed() {
+					readNotes(q)
 					q.Schedule()
 					q.abandoned()
 				}
 			})
 		})
 	})
+}
+
+// readNotes continues where the queue's previous leader has stopped. Without notes, the move is like a leader change.
+func readNotes(q *queueRuntime) {
+	if q.notes == "" {
+		return
+	}
+	r := varint.NewReader([]byte(q.notes))
+	tracker.ReadNotes(&r, q.msgs)
+	q.deadLetters.ReadNotes(&r)
+	if q.notes = ""; !r.Done() {
+		q.e.cfg.Logger.Error("cannot decode the notes of a moved queue; retries may be late, and dead letters repeated", "queue", q.id)
+	}
 }
 
 // awaitResumed returns when an edge has resumed its subscriptions of a queue here. It gives up after the same times as limitTakeover.

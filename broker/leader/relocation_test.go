@@ -107,7 +107,7 @@ func TestAHeldQueueForwardsItsDeadLettersBeforeItIsDeleted(t *testing.T) {
 	})
 }
 
-// The leader of the group where the queue arrives has been running for longer than the delay.
+// Below level 7, a hold has no notes. The leader of the group where the queue arrives has been running for longer than the delay.
 func TestAMoveRestartsRetryDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		settings := retrying(queue.RetryAll)

@@ -157,7 +157,7 @@ func (t *statistics) of(sq *queue.Queue) Figures {
 // The caller holds the state's lock.
 func (t *statistics) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
 	if q := t.queues[sq.ID()]; q != nil {
-		return q.msgs.Oldest(sq, scanLimit, q.dispatch.Traits().KeepsMessages || !q.e.serving)
+		return q.msgs.Oldest(sq, scanLimit, q.dispatch.Traits().KeepsMessages || !q.e.serving || q.suspended())
 	}
 	if first, ok := sq.After(0); ok {
 		ready = first.At

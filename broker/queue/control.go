@@ -40,7 +40,7 @@ import (
 //	freeze    80, epoch u64, frozen u8, forced epoch u64, copy epoch u64
 //	mirroring 81, epoch u64
 //	mirror    82, queue u64, see mirror.go
-//	relocate  84, queue u64, number u64, step u8
+//	relocate  84, queue u64, number u64, step u8, see Relocate.append
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.

@@ -20,6 +20,8 @@ func (s *State) enterEpoch(c Renew) Result {
 	r, moved := s.relocations[c.Queue]
 	if r.Phase == Gone { // the recovery has lost the queue's return
 		r.Phase = Present
+	}
+	if r.Notes = ""; moved { // the notes name the old numbers
 		s.setRelocation(c.Queue, r)
 	}
 	id, _ := s.stored(c.Queue)

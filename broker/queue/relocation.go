@@ -42,6 +42,8 @@ type Relocation struct {
 	Phase  Phase
 	// Partial is set while the copy lacks its last round. It is never set for a copy that was opened below level 7.
 	Partial bool
+	// Notes are those of the latest Hold, until the step Serve. They travel with the last round of the copy.
+	Notes string
 
 	// From level 7.
 	holds lineage.Holds
@@ -85,13 +87,18 @@ type Relocate struct {
 	Number uint64
 	Step   RelocationStep
 	Proof  Proof // what the sender's group has
+	// Notes is what the leader has only in memory, for the leader that serves the queue next. Only Hold has any, from level 7.
+	Notes string
 }
+
+// notesBit is set in the encoded step of a command that has notes.
+const notesBit = 0x80
 
 func (Relocate) command() {}
 
 // Level returns the lowest level that supports the command.
 func (c Relocate) Level() uint64 {
-	if c.Step > Leave {
+	if c.Step > Leave || c.Notes != "" {
 		return level.Seventh
 	}
 	return level.Sixth
@@ -143,7 +150,7 @@ func (s *State) relocate(m moment, c Relocate) Result {
 		s.dropRelocated(c.Queue)
 		r, c.Number = Relocation{Phase: Gone, writer: r.writer, changed: r.changed}, max(c.Number, r.Number)
 	case c.Step == Serve && r.Phase == Arriving: // whatever the number, which a canceled move may have raised since
-		r.Phase, c.Number = Present, r.Number
+		r.Phase, r.Notes, c.Number = Present, "", r.Number
 	case !later && !same, s.freeze.Frozen && (opens || c.Step == Hold):
 		return Result{Status: Stale}
 	case opens && later && proves && r.Phase.inTransit(): // the group must first get a proof for what an earlier move has left
@@ -154,7 +161,7 @@ func (s *State) relocate(m moment, c Relocate) Result {
 		if later || c.Step == RestartCopy {
 			s.dropRelocated(c.Queue)
 			s.addCopy(c.Queue)
-			r.Partial, r.holds, r.trail, r.since = proves, "", "", 0
+			r.Partial, r.Notes, r.holds, r.trail, r.since = proves, "", "", "", 0
 			if proves {
 				r.since = m.index
 			}
@@ -165,7 +172,7 @@ func (s *State) relocate(m moment, c Relocate) Result {
 		s.touch(q)
 		s.rename(q, true)
 		if r.Phase = OnHold; proves {
-			r.holds = r.holds.With(m.at)
+			r.Notes, r.holds = c.Notes, r.holds.With(m.at)
 		}
 	case c.Step == Arrive && (later || r.Phase != Gone):
 		if proves && (later || !r.Phase.Serves()) {
@@ -313,6 +320,10 @@ func (s *State) checkRelocations(c Tx) TxRefusal {
 func (c Relocate) append(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = append(le.AppendUint64(appendTag(dst, tagRelocate, c.Queue), c.Number), byte(c.Step))
+	if c.Notes != "" {
+		dst[len(dst)-1] |= notesBit
+		dst = varint.AppendString(dst, c.Notes)
+	}
 	if c.Step > Leave {
 		dst = le.AppendUint64(le.AppendUint64(dst, c.Proof.Hold), c.Proof.Received)
 	}
@@ -321,6 +332,11 @@ func (c Relocate) append(dst []byte) []byte {
 
 func (r *reader) relocate(id ID) Relocate {
 	c := Relocate{Queue: id, Number: r.Uint64(), Step: RelocationStep(r.Byte())}
+	if c.Step == Hold|notesBit {
+		if c.Step, c.Notes = Hold, string(r.Bytes()); c.Notes == "" {
+			r.Fail()
+		}
+	}
 	if id&copyBit != 0 || c.Number == 0 || c.Step < OpenCopy || c.Step > Yield {
 		r.Fail()
 	}
@@ -331,7 +347,7 @@ func (r *reader) relocate(id ID) Relocate {
 }
 
 // appendRelocations appends: queues uv, and by queue ID: ID uv, number uv, phase uv, writer uv, and from level 7: partial u8, holds,
-// trail, since uv.
+// trail, since uv, notes.
 func (s *State) appendRelocations(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(s.relocations)))
 	for _, id := range s.Relocated() {
@@ -339,6 +355,7 @@ func (s *State) appendRelocations(dst []byte) []byte {
 		dst = varint.AppendUvarints(dst, uint64(id), r.Number, uint64(r.Phase), r.writer)
 		if s.level >= level.Seventh {
 			dst = binary.AppendUvarint(r.trail.Append(r.holds.Append(varint.AppendBool(dst, r.Partial))), r.since)
+			dst = varint.AppendString(dst, r.Notes)
 		}
 	}
 	return dst
@@ -355,7 +372,7 @@ func (s *State) restoreRelocations(r *reader) {
 		record := Relocation{Number: number, Phase: Phase(phase), writer: r.Uvarint()}
 		if s.level >= level.Seventh {
 			record.Partial, record.holds = r.Bool(), lineage.ReadHolds(&r.Reader)
-			record.trail, record.since = lineage.ReadTrail(&r.Reader), r.Uvarint()
+			record.trail, record.since, record.Notes = lineage.ReadTrail(&r.Reader), r.Uvarint(), string(r.Bytes())
 		}
 		s.setRelocation(id, record)
 	}

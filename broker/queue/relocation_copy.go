@@ -57,10 +57,11 @@ func (s *State) CopyPosition(id ID) (Position, bool) {
 //	three last numbers uv, mark uv, held messages uv, held bytes uv, bytes of dead letters uv, first job uv, counts as in a snapshot,
 //	excess: three uv, promoted u8, [three uv], for each list: lost ranges as in a snapshot, claims as in a snapshot
 //
-// From level 7 its kind is stepProvenHandover, and the queue's holds and trail come first.
+// From level 7 its kind is stepProvenHandover, and the queue's holds, trail and notes come first.
 type handover struct {
 	holds                                    lineage.Holds
 	trail                                    lineage.Trail
+	notes                                    string
 	last                                     lastNumbers
 	mark, heldMessages, heldBytes, deadBytes uint64
 	firstJob                                 uint64 // see Queue.firstJob
@@ -77,7 +78,7 @@ func (s *State) handoverOf(id ID, q *Queue) *handover {
 		excess: s.excess[id], promoted: q.promoted, lost: s.losses[id].ranges, firstJob: q.firstJob(), holds: s.relocations[id].holds,
 	}
 	if r := s.relocations[id]; r.holds != "" {
-		h.trail = r.trail.Extend(&s.lineage, r.since)
+		h.trail, h.notes = r.trail.Extend(&s.lineage, r.since), r.Notes
 	}
 	if q.counts != nil {
 		h.counts = new(*q.counts)
@@ -94,7 +95,7 @@ func (h *handover) append(dst []byte) []byte {
 	if h.holds == "" {
 		dst = append(dst, stepHandover)
 	} else {
-		dst = h.trail.Append(h.holds.Append(append(dst, stepProvenHandover)))
+		dst = varint.AppendString(h.trail.Append(h.holds.Append(append(dst, stepProvenHandover))), h.notes)
 	}
 	dst = varint.AppendUvarints(dst, h.last[:]...)
 	dst = h.counts.append(varint.AppendUvarints(dst, h.mark, h.heldMessages, h.heldBytes, h.deadBytes, h.firstJob), 0)
@@ -111,7 +112,7 @@ func (h *handover) append(dst []byte) []byte {
 func (r *reader) handover(proven bool) *handover {
 	h := new(handover)
 	if proven {
-		if h.holds, h.trail = lineage.ReadHolds(&r.Reader), lineage.ReadTrail(&r.Reader); h.holds == "" {
+		if h.holds, h.trail, h.notes = lineage.ReadHolds(&r.Reader), lineage.ReadTrail(&r.Reader), string(r.Bytes()); h.holds == "" {
 			r.Fail()
 		}
 	}
@@ -156,7 +157,7 @@ func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	s.promoted = s.promoted || h.promoted != nil
 	id := q.id &^ copyBit
 	record := s.relocations[id]
-	record.Partial, record.holds, record.trail = false, h.holds, h.trail
+	record.Partial, record.Notes, record.holds, record.trail = false, h.notes, h.holds, h.trail
 	s.setRelocation(id, record)
 	s.forgetAttributes(id)
 	if h.excess.next > 0 {

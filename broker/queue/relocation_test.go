@@ -199,9 +199,27 @@ func heldGroup(t testing.TB) *siteGroup {
 	m.finish()
 	m.from, m.to, m.number = m.to, m.from, 2
 	m.from.do(Relocate{Queue: 1, Number: 1, Step: OpenCopy})
+	m.from.do(Relocate{Queue: m.id, Number: m.number, Step: Hold, Notes: "notes"})
 	m.must(m.from, Hold)
 	m.from.publish(2, Message{TTL: NoTTL})
 	return m.from
+}
+
+func TestTheNotesOfAHoldLastUntilTheQueueIsServedOrRenumbered(t *testing.T) {
+	m := newTestMoveAt(t, level.Seventh)
+	m.from.do(Relocate{Queue: m.id, Number: m.number, Step: Hold, Notes: "notes"})
+	m.round(math.MaxUint64)
+	for g, last := range map[*siteGroup]Command{m.to: Relocate{Queue: m.id, Number: m.number, Step: Serve}, m.from: Renew{Queue: m.id, Life: 9}} {
+		m.must(g, Arrive)
+		g.reload()
+		if r, _ := g.state.Relocation(m.id); r.Notes != "notes" {
+			t.Errorf("the queue has arrived with the notes %q", r.Notes)
+		}
+		g.do(last)
+		if r, _ := g.state.Relocation(m.id); r.Notes != "" {
+			t.Errorf("%T has left the notes", last)
+		}
+	}
 }
 
 func TestClaimsLossesAndExcessMoveWithTheQueue(t *testing.T) {

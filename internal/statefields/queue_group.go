@@ -22,6 +22,7 @@ var queueGroup = declarations{
 	},
 	"queue.Relocation": {
 		stored("holds"),
+		stored("Notes").notIn(Move, "they end when the queue is served, and a test of their own follows them until then"),
 		stored("trail").notIn(Move, "the source adds its own terms"),
 		stored("Number Phase Partial writer since").notIn(Move, "each group records its own part in a move"),
 		local("changed"),

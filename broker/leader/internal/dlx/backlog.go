@@ -38,7 +38,9 @@ func (l *backlog) empty() bool { return len(l.parts) == 0 }
 func (l *backlog) first() uint64 { return l.parts[0].first }
 
 // add inserts a message in number order.
-func (l *backlog) add(number uint64, safe []queue.ID) {
+func (l *backlog) add(number uint64, safe []queue.ID) { l.addRange(number, number, safe) }
+
+func (l *backlog) addRange(number, last uint64, safe []queue.ID) {
 	safe = slices.Clone(safe)
 	slices.Sort(safe)
 	key := make([]byte, 0, 64)
@@ -56,7 +58,9 @@ func (l *backlog) add(number uint64, safe []queue.ID) {
 		heap.Push(&l.parts, p)
 	}
 	l.bytes -= p.numbers.Bytes()
-	p.numbers.Add(number)
+	for n := number; n <= last; n++ {
+		p.numbers.Add(n)
+	}
 	l.bytes += p.numbers.Bytes()
 	if number < p.first {
 		p.first = number

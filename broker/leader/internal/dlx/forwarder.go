@@ -56,9 +56,10 @@ type Message struct {
 
 // Result identifies the full or unresponsive targets that made a send fail. It is zero after a success or any other kind of failure.
 type Result struct {
-	Full   bool // Target rejected the message; Safe lists the queues that stored it
+	Safe []queue.ID // the queues that have stored the message
+
+	Full   bool // Target rejected the message
 	Target queue.ID
-	Safe   []queue.ID
 
 	Overdue bool // the queues in Silent have not responded yet, and another result will follow
 	Silent  []queue.ID
@@ -74,8 +75,11 @@ type Host interface {
 }
 
 // Forwarder tracks the delivery of one queue's dead-lettered messages to their targets. Messages stay pending in
-// the log until their arrival is committed, and a new leader resends all pending messages.
+// the log until their arrival is committed, and a new leader resends all pending messages. A move hands over which targets have them.
 type Forwarder struct {
+	// Paused stops all sending, so that a move finds no message in flight.
+	Paused bool
+
 	env      *Env
 	host     Host
 	id       queue.ID
@@ -92,6 +96,8 @@ type Forwarder struct {
 	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
 	warned      time.Time                   // when a failure was last logged
 	former      *queue.Settings             // the settings before the dead-letter exchange was removed, or nil
+	sent        map[uint64][]queue.ID       // the targets that have each message that was sent and is in no retry queue
+	inherited   backlog                     // from the notes of a move: the messages that have not been sent since
 }
 
 // attempt is one dead-lettered message with its retry state.
@@ -145,6 +151,9 @@ func (f *Forwarder) EndMove(number uint64) { delete(f.moving, number) }
 
 // Forward sends as many pending dead-lettered messages as the in-flight limits allow.
 func (f *Forwarder) Forward() {
+	if f.Paused {
+		return
+	}
 	f.sendWaiting()
 	if f.pending == 0 {
 		return
@@ -164,7 +173,7 @@ func (f *Forwarder) Forward() {
 				return
 			}
 			f.after = list[i].Number
-			if !f.send(&attempt{DeadLetter: list[i]}, retryTarget{}) {
+			if !f.send(&attempt{DeadLetter: list[i], safe: f.inherit(f.after)}, retryTarget{}) {
 				return
 			}
 		}
@@ -203,6 +212,8 @@ func (f *Forwarder) sendAgain() {
 		}
 		if _, ok := f.Lookup(m.Number); ok { // resend only if it is still pending; an operator may have moved it
 			f.send(m, retryTarget{})
+		} else {
+			delete(f.sent, m.Number)
 		}
 	}
 }
@@ -229,6 +240,10 @@ func (f *Forwarder) sendLater(m *attempt) {
 // identifies the retry queue that the message came from, or is zero. If an operator is moving the message,
 // send skips it and checks again later.
 func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
+	if f.sent == nil {
+		f.sent = make(map[uint64][]queue.ID)
+	}
+	f.sent[m.Number] = m.safe
 	if _, moving := f.moving[m.Number]; moving {
 		if from := f.retryQueues[retrying]; from != nil {
 			from.inFlight--
@@ -280,7 +295,11 @@ func (f *Forwarder) handleResult(m *attempt, size int, from retryTarget, err err
 	f.await(m, result.Silent)
 	m.aside = result.Overdue
 	if result.Overdue {
+		f.sent[m.Number] = result.Safe
 		return
+	}
+	if err == nil || result.Full {
+		delete(f.sent, m.Number)
 	}
 	f.release(int64(size))
 	f.blocked.release(m.skipped)

@@ -58,6 +58,7 @@ func (f *Forwarder) sendWaiting() {
 	if w == nil || !w.granted {
 		return
 	}
+	delete(f.sent, w.Number)
 	if _, pending := f.Lookup(w.Number); pending { // an operator may have moved the message during the wait
 		f.send(w.attempt, w.from)
 	} else if from := f.retryQueues[w.from]; from != nil {

@@ -2,6 +2,7 @@ package seqs
 
 import (
 	"cmp"
+	"iter"
 	"math/bits"
 	"slices"
 )
@@ -43,6 +44,26 @@ func (s *Set) Len() int { return s.count }
 func (s *Set) First() uint64 {
 	b := &s.blocks[0]
 	return b.high<<blockBits | uint64(b.first())
+}
+
+// All yields the numbers in ascending order.
+func (s *Set) All() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for _, b := range s.blocks {
+			listed, n := b.bits == nil && !b.full(), 1<<blockBits
+			if listed {
+				n = b.count
+			}
+			for low := range n {
+				if listed {
+					low = int(b.list[b.skip+low])
+				}
+				if (b.bits == nil || b.bits[low/64]>>(low%64)&1 != 0) && !yield(b.high<<blockBits|uint64(low)) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Add inserts a number. It returns false if the number was already present.

@@ -75,3 +75,18 @@ func TestSmallSetMatchesASortedList(t *testing.T) {
 		}
 	}
 }
+
+func TestAllYieldsListsBitmapsAndFullBlocks(t *testing.T) {
+	var s Set
+	var want []uint64
+	for block, step := range []uint64{100, 3, 1} {
+		for low := uint64(0); low < 1<<blockBits; low += step {
+			want = append(want, uint64(block)<<blockBits|low)
+			s.Add(want[len(want)-1])
+		}
+	}
+	s.Take()
+	if got := slices.Collect(s.All()); !slices.Equal(got, want[1:]) {
+		t.Errorf("%d numbers, want %d", len(got), len(want)-1)
+	}
+}

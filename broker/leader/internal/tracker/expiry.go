@@ -14,6 +14,8 @@ const (
 	// ExpiryGrace is how long a message may outlive its TTL when a consumer is waiting for it, but the delivery is held up by the Raft
 	// lease or a commit.
 	ExpiryGrace = time.Second
+	// maxPauseGrace limits what the pause of a move adds to ExpiryGrace. Only a failure makes a pause that long.
+	maxPauseGrace = 15 * time.Second
 	// spareTTLEntries is the size below which the TTL heap is never pruned. Above it, the entries of settled messages are removed once the
 	// heap has more than twice as many entries as the queue has messages.
 	spareTTLEntries = 1024
@@ -26,6 +28,7 @@ const (
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
 	fresh   uint64 // only messages from this sequence number on get ExpiryGrace; earlier ones already had a chance to be delivered
+	resumed int64  // when the pause of the queue's move ended, in Unix nanoseconds, or 0
 	scanned uint64 // sequence number up to which messages have been checked for a per-message TTL
 	own     seqs.Heap[ttlEntry]
 	aged    uint64 // sequence number up to which messages have reached the queue's TTL or were removed
@@ -55,9 +58,17 @@ func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool
 		deadline = min(deadline, now)
 	}
 	if wanted && seq >= l.fresh {
-		deadline += int64(ExpiryGrace)
+		deadline = l.withGrace(deadline)
 	}
 	return deadline <= now
+}
+
+// withGrace extends a deadline for a waiting consumer. The grace begins only when a move no longer suspends deliveries.
+func (l *expiryState) withGrace(deadline int64) int64 {
+	if l.resumed > deadline {
+		deadline = min(l.resumed, deadline+int64(maxPauseGrace))
+	}
+	return deadline + int64(ExpiryGrace)
 }
 
 // ttl returns the queue's message TTL, and whether it has one.
@@ -128,7 +139,7 @@ func (q *Queue) due(now int64) (due []queue.Item, more bool) {
 // wait returns when to check a message for expiry: at its deadline, plus ExpiryGrace if a consumer is waiting for the new message.
 func (q *Queue) wait(seq uint64, deadline int64) int64 {
 	if q.Stalled && seq >= q.expiry.fresh {
-		deadline += int64(ExpiryGrace)
+		deadline = q.expiry.withGrace(deadline)
 	}
 	return deadline
 }

@@ -74,7 +74,7 @@ type Queue struct {
 	// consumer, the length limit is suspended, and new messages may outlive their TTL by ExpiryGrace.
 	Stalled bool
 	Excess  *Excess   // nil for most queues
-	Since   time.Time // when this leader took the queue over: Env.Since, or later if the queue has moved here
+	Since   time.Time // from when the retry delays are known: Env.Since, or another time if the queue has moved here
 
 	env        *Env
 	host       Host

@@ -10,7 +10,7 @@ import (
 )
 
 // retries tracks requeued messages during their retry delay. The log does not record when a delay began, so a new
-// leader restarts the delay when it takes over or the queue moves. A retry is then late, but never early. A backup has no delays.
+// leader restarts the delay. A retry is then late, but never early. A move hands the delays over (notes.go), and a backup has none.
 type retries struct {
 	until map[uint64]int64 // maps sequence numbers to due times in Unix nanoseconds
 	due   seqs.Heap[retry] // ordered by due time; may contain stale entries
