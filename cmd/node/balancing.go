@@ -25,6 +25,6 @@ func (b *builder) startBalancing(p *parts) {
 	p.start("replica policies", (&balancing.Grower{Config: b.placing}).Run)
 	p.start("rebalancing", b.spreader.Run)
 	if b.cfg.BalanceQueues {
-		p.start("queue balancing", (&balancing.Balancer{Config: b.placing}).Run)
+		p.start("queue balancing", (&balancing.Balancer{Config: b.placing, Space: b.moves.Space}).Run)
 	}
 }

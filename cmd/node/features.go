@@ -48,9 +48,8 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		return err
 	}
 	b.roster.Register(b.server)
-	b.moves = &queuemove.Admin{
-		Meta: b.cluster.Meta, Nodes: b.view, Space: queuemove.Survey{Peers: nodequery.Client{Broadcast: b.roster.AskAll, Logger: b.cfg.Logger}},
-	}
+	survey := queuemove.Survey{Peers: nodequery.Client{Broadcast: b.roster.AskAll, Logger: b.cfg.Logger}, Browse: b.edge.Browse}
+	b.moves = &queuemove.Admin{Meta: b.cluster.Meta, Nodes: b.view, Space: survey}
 	b.importer, b.pauser = b.newImporter(), b.newPauser()
 	b.eventExchange = outboxes.NewEventExchange(outboxes.ExchangeConfig{
 		VHost: b.cfg.eventVHost(), Outboxes: b.outboxes, Meta: b.cluster.Meta, View: b.view, Apply: b.importer.VHosts.Apply, Logger: b.cfg.Logger,

@@ -33,7 +33,7 @@ func (b *builder) assembleStandby() {
 	b.certificates.Add("standby", caller.Authorities(func() string { return b.cluster.Meta.Pair().Get().Peer.CACert }))
 	m, memory, leaders := b.cluster.Meta, b.memory.Budget, b.newGroupLeaders()
 	b.mover = queuemove.NewMover(queuemove.MoverConfig{
-		Meta: m, Groups: leaders, Engine: b.cluster.Engines.Engine, Replica: b.cluster.Host.Group, Memory: memory, Logger: b.cfg.Logger,
+		Meta: m, Groups: leaders, Admin: b.moves, Engine: b.cluster.Engines.Engine, Replica: b.cluster.Host.Group, Memory: memory, Logger: b.cfg.Logger,
 	})
 	m.Watch(b.mover.Changed)
 	b.leading.Propose, b.leading.Reverts = leaders.Propose, b.cluster.Reverts

@@ -83,6 +83,16 @@ func TestMoveQueueIsRefusedWithTheReason(t *testing.T) {
 		free.Store(1<<30 + 10)
 		time.Sleep(20 * time.Second)
 		mustRefuseMove(t, m, "q", `"node":"n2"`, "node n3 needs")
+		durable(c, "traces", 0)
+		p := c.Publisher("traces", m)
+		for range 20 {
+			p.mustPublish(&wire.BasicPublish{RoutingKey: "traces"}, wire.Properties{Headers: wire.Table{"trace": strings.Repeat("x", 50_000)}}, "1")
+		}
+		p.AwaitConfirms(5 * time.Second)
+		free.Store(1<<30 + 48<<20 + 500_000) // the limit, the margin, and half of the headers
+		time.Sleep(20 * time.Second)
+		mustCall(t, m, http.MethodPut, moveRoute("q"), `{"node":"n2","dry_run":true}`, http.StatusOK, nil)
+		mustRefuseMove(t, m, "traces", `"node":"n2"`, "node n3 needs")
 		free.Store(1 << 40)
 		time.Sleep(20 * time.Second)
 

@@ -66,6 +66,7 @@ func TestClientsDoNotNoticeThatTheirQueueMoves(t *testing.T) {
 		"single active consumer": singleActiveBesideMoves,
 		"busy consumer and gets": busyConsumersBesideMoves,
 		"transactions":           transactionsBesideMoves,
+		"a TTL of 0":             zeroTTLBesideMoves,
 	} {
 		t.Run(name, func(t *testing.T) { directed(t, scenario) })
 	}
@@ -92,6 +93,17 @@ func fanoutBesideMoves(t *testing.T, c *Cluster) {
 	}
 	if gap := p.longestConfirmGap(); gap > 500*time.Millisecond {
 		t.Errorf("the publisher has waited %v of simulated time", gap)
+	}
+}
+
+func zeroTTLBesideMoves(t *testing.T, c *Cluster) {
+	c.Connect("d", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-message-ttl": int32(0)}})
+	k := c.Connect("k", c.Machines[1])
+	k.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
+	stop := publishSteadily(c.Publisher("p", c.Machines[2]), &wire.BasicPublish{RoutingKey: "q"}, 4*time.Millisecond)
+	tour(t, c, "q", func() {})
+	if want, count := stop(); k.Deliveries(count, 10*time.Second) != want {
+		t.Errorf("the consumer has %d of %d messages", len(strings.Fields(k.Deliveries(0, 0))), count)
 	}
 }
 
@@ -257,4 +269,35 @@ func crashDuringMove(t *testing.T, c *Cluster, victim *Machine, after time.Durat
 		t.Errorf("the consumer has not got 1 to %d once and in order: %s", count, got)
 	}
 	c.Await(20*time.Second, "the queue is empty", func() bool { return queuePlacementAt(t, m, "q").Messages == 0 })
+}
+
+func TestUniqueJobsThatAreTurnedOnDuringACopyKeepTheirIDs(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		fillForMove(c, "q")
+		p := c.Publisher("jobs", m)
+		job := func() {
+			p.mustPublish(&wire.BasicPublish{RoutingKey: "q"}, wire.Properties{MessageID: "report"}, "job")
+			p.AwaitConfirms(5 * time.Second)
+		}
+		moveByRequest(t, c, "q", `{"node":"n3","replicas":1}`) // creates the target group
+		moveByRequest(t, c, "q", `{"node":"n1","replicas":1}`)
+		c.Machines[2].SlowDisk(300 * time.Millisecond) // slows the copy, but not the meta group's majority
+		mustCall(t, m, http.MethodPut, moveRoute("q"), `{"node":"n3"}`, http.StatusOK, nil)
+		time.Sleep(time.Second)
+		mustCall(t, m, http.MethodPut, "/api/policies/%2F/unique",
+			`{"pattern":"^q$","apply-to":"queues","definition":{"message-deduplication":true,"deduplication-scope":"queued"}}`, http.StatusCreated, nil)
+		time.Sleep(100 * time.Millisecond)
+		job()
+		if state := queuePlacementAt(t, m, "q").Move.State; state != moveplan.Active {
+			t.Fatalf("the move is already %s", state)
+		}
+		c.Await(time.Minute, "the move has completed", func() bool { return queuePlacementAt(t, m, "q").Move.State == moveplan.Completed })
+		c.Machines[2].SlowDisk(0)
+		job()
+		time.Sleep(2 * time.Second)
+		if got := queuePlacementAt(t, m, "q").Messages; got != 6 {
+			t.Errorf("the queue has %d messages, want 5 and one job", got)
+		}
+	})
 }

@@ -3,12 +3,14 @@ package balancing
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
+	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
 )
 
 const (
@@ -21,6 +23,7 @@ const (
 // Balancer moves queues off busy groups and nodes, one at a time. It acts only while its node leads the meta group.
 type Balancer struct {
 	Config
+	Space queuemove.Space
 
 	history []map[uint64]Load // the newest sample is last
 	tried   map[queue.ID]time.Time
@@ -49,7 +52,7 @@ func (b *Balancer) step(ctx context.Context) {
 	}
 	b.history = b.history[len(b.history)-samples:]
 	maps.DeleteFunc(b.tried, func(_ queue.ID, at time.Time) bool { return time.Since(at) >= coolDown })
-	move, ok := plan.Next(b.groups())
+	move, ok := b.next(ctx, b.groups())
 	if !ok {
 		return
 	}
@@ -59,6 +62,23 @@ func (b *Balancer) step(ctx context.Context) {
 	b.history, b.tried[move.Queue] = nil, time.Now()
 	if err := b.Start(ctx, move.Queue, move.To, move.Reason, false); err != nil && ctx.Err() == nil {
 		b.Logger.Warn("cannot move a queue to balance the load", "queue_id", move.Queue, "to_group", move.To, "reason", move.Reason, "error", err)
+	}
+}
+
+// next is plan.Next with the sizes of the queues. A size can only make a move worse, so it measures just the queues that the plan chooses.
+func (b *Balancer) next(ctx context.Context, groups []plan.Group) (plan.Move, bool) {
+	for measured := make(map[queue.ID]bool); ; {
+		move, ok := plan.Next(groups)
+		if !ok || measured[move.Queue] {
+			return move, ok
+		}
+		measured[move.Queue] = true
+		bytes, known := b.Space.QueueBytes(ctx, move.Queue)
+		for _, g := range groups {
+			if i := slices.IndexFunc(g.Queues, func(q plan.Queue) bool { return q.ID == move.Queue }); i >= 0 {
+				g.Queues[i].Bytes, g.Queues[i].Fixed = bytes, !known
+			}
+		}
 	}
 }
 

@@ -42,7 +42,7 @@ type Liveness interface {
 type Space interface {
 	// QueueBytes estimates the disk space that a copy of the queue needs. ok is false if the queue's leader has not responded.
 	QueueBytes(ctx context.Context, id queue.ID) (bytes uint64, ok bool)
-	// SpareBytes returns the free disk space above the limit of each node that responds, by name.
+	// SpareBytes returns the disk space that copies may use on each node that responds, by name.
 	SpareBytes(ctx context.Context) map[string]uint64
 }
 

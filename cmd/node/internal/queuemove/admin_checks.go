@@ -145,14 +145,21 @@ func (a *Admin) checkSpace(ctx context.Context, p *proposal) error {
 		return p.refuse("its size is unknown, because the leader of queue group %d does not respond; try again", p.from.ID)
 	}
 	for _, id := range slices.Concat(p.to.Replicas, p.to.Target) {
-		name, needed := p.node(id).Name, size+p.incomingBytes(id)
-		switch has, known := spare[name]; {
-		case !known:
+		if _, known := spare[p.node(id).Name]; !known {
 			return p.refuse("the free disk space of node %s, which has a replica of the target group, is unknown; "+
-				"start that node, or choose another one", name)
-		case has == 0 || has < needed:
-			return p.refuse("node %s needs %d bytes of disk space, but has %d above its disk_free_limit; free disk space, or choose another node",
-				name, needed, has)
+				"start that node, or choose another one", p.node(id).Name)
+		}
+	}
+	return p.checkSpare(size, spare)
+}
+
+// checkSpare refuses a copy that does not fit beside the active moves on each measured node of the target group.
+func (p *proposal) checkSpare(size uint64, spare map[string]uint64) error {
+	for _, id := range slices.Concat(p.to.Replicas, p.to.Target) {
+		name, reserved := p.node(id).Name, p.incomingBytes(id)
+		if has, known := spare[name]; known && (has == 0 || has < size+reserved) {
+			return p.refuse("node %s needs %d bytes of disk space for the copy and %d for other moves, but can spare %d without a disk alarm; "+
+				"free disk space, or choose another node", name, size, reserved, has)
 		}
 	}
 	return nil

@@ -25,13 +25,9 @@ const (
 	// The queue is held after a complete round that took less than shortRound, or after maxCompleteRounds slower ones.
 	shortRound        = 150 * time.Millisecond
 	maxCompleteRounds = 10
-	// quietTimeout limits the wait for a queue to finish its transactions and settlements. It delivers nothing meanwhile.
-	quietTimeout = 500 * time.Millisecond
 	// A move fails if the queue has been held for maxHold, or if the copy has come no closer to its source for patience.
 	maxHold  = 5 * time.Second
 	patience = time.Minute
-	// reportEvery is the least time between two reports of the progress.
-	reportEvery = time.Second
 )
 
 var (
@@ -49,25 +45,28 @@ type move struct {
 	replica *group.Group
 	logger  *slog.Logger
 
-	epoch uint64 // of the copy; see queue.OpenCopy
-	since uint64 // the source's log index at the last complete round
+	epoch    uint64       // of the copy; see queue.OpenCopy
+	since    uint64       // the source's log index at the last complete round
+	settings queue.Revise // what this attempt has sent to the copy
+	disk     *reservation
 
 	least      uint64    // the fewest bytes that the copy has lacked
 	progressed time.Time // when least was reached
 	held       time.Time // when the queue was first found held, or zero
 	holdAsked  bool      // a hold that has timed out may still commit
-	reported   time.Time
 }
 
 func newMove(m *Mover, q *topology.Queue, engine *leader.Engine, replica *group.Group) *move {
 	plan := q.Move()
 	logger := m.cfg.Logger.With("vhost", q.VHost, "queue", q.Name, "from_group", plan.From, "to_group", plan.To)
-	return &move{Mover: m, queue: q, plan: plan, engine: engine, replica: replica, logger: logger, least: 1<<64 - 1}
+	disk := &reservation{admin: m.cfg.Admin, queue: q, logger: logger}
+	return &move{Mover: m, queue: q, plan: plan, engine: engine, replica: replica, logger: logger, disk: disk, least: 1<<64 - 1}
 }
 
 // run returns when the move has been decided, or when ctx ends.
 func (m *move) run(ctx context.Context) {
 	if !m.isHeld() { // a held queue must not wait for other copies
+		m.disk.reserve(ctx)
 		select {
 		case m.slots <- struct{}{}:
 			defer func() { <-m.slots }()
@@ -76,7 +75,7 @@ func (m *move) run(ctx context.Context) {
 		}
 	}
 	began := time.Now()
-	m.progressed, m.reported = began, began
+	m.progressed = began
 	end := topology.EndMove{ID: m.queue.ID, Number: m.plan.Number, Group: m.plan.To}
 	if err := m.copyWithRetries(ctx); err != nil {
 		end.Group, end.Failure = m.plan.From, err.Error()
@@ -112,7 +111,7 @@ func (m *move) copyWithRetries(ctx context.Context) error {
 		})
 		_, final := errors.AsType[permanent](err)
 		switch {
-		case err == nil, final, errors.Is(err, round.ErrDiverged), errors.Is(err, round.ErrMalformed):
+		case err == nil, final, errors.Is(err, round.ErrDiverged), errors.Is(err, round.ErrMalformed), errors.Is(err, leader.ErrTooMuchToHandOver):
 			return err
 		case errors.Is(err, round.ErrNoSpace):
 			return fmt.Errorf("a node of queue group %d has a disk alarm; free disk space there, or choose another node", m.plan.To)
@@ -177,7 +176,7 @@ func (m *move) attempt(ctx context.Context) error {
 		case time.Since(m.progressed) >= patience:
 			return permanent{errNoCatchUp}
 		default:
-			m.report(ctx, r)
+			m.disk.report(ctx)
 		}
 	}
 }
@@ -185,15 +184,8 @@ func (m *move) attempt(ctx context.Context) error {
 // open makes this attempt the only writer of the copy. A new leader starts the copy again, because the queue may have been restored since,
 // and would then have other messages under the copied numbers. A held queue has not changed since its copy was started.
 func (m *move) open(ctx context.Context) error {
-	settings, restart := queue.Revise{Queue: m.queue.ID}, m.epoch == 0 && !m.isHeld()
-	m.cfg.Meta.View(func(t *topology.Topology) {
-		q := t.QueueByID(m.queue.ID)
-		if q == nil { // the move stops in a moment
-			q = m.queue
-		}
-		settings.Revision, settings.Settings = t.SettingsRevision(), t.Settings(q)
-		restart = restart && t.Level() >= level.Seventh
-	})
+	restart := m.epoch == 0 && !m.isHeld()
+	m.cfg.Meta.View(func(t *topology.Topology) { restart = restart && t.Level() >= level.Seventh })
 	open := queue.Relocate{Queue: m.queue.ID, Number: m.plan.Number, Step: queue.OpenCopy}
 	if restart {
 		m.replica.Locked(func(s *queue.State) { open.Step, open.Proof = queue.RestartCopy, s.Proof(m.queue.ID) })
@@ -208,9 +200,8 @@ func (m *move) open(ctx context.Context) error {
 	if len(results) == 0 || results[0].Status != queue.Applied {
 		return errOutdated
 	}
-	m.epoch, m.since = results[0].Count, 0
-	_, err = m.cfg.Groups.Propose(ctx, m.plan.To, queue.EncodeCommands(settings)) // without the copy, this would create a queue
-	return err
+	m.epoch, m.since, m.settings = results[0].Count, 0, queue.Revise{}
+	return nil
 }
 
 // hold stops the queue, unless the meta group could not decide the move now.
@@ -218,16 +209,11 @@ func (m *move) hold(ctx context.Context) error {
 	if err := m.limited(ctx, m.cfg.Meta.Current); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, quietTimeout)
-	defer cancel()
 	m.holdAsked = true
-	return m.engine.Hold(ctx, m.queue.ID, m.plan.Number)
+	return m.limited(ctx, func(ctx context.Context) error { return m.engine.Hold(ctx, m.queue.ID, m.plan.Number) })
 }
 
-type roundResult struct {
-	complete, held bool
-	lacking, total uint64 // in bytes, after the round
-}
+type roundResult struct{ complete, held bool }
 
 // round sends the copy what it lacks, up to roundBytes.
 func (m *move) round(ctx context.Context) (r roundResult, err error) {
@@ -248,6 +234,12 @@ func (m *move) round(ctx context.Context) (r roundResult, err error) {
 		return r, err
 	}
 	defer capture.Close()
+	if capture.Settings != m.settings { // the status has shown that the copy exists; without it, this would create a queue
+		if _, err := m.cfg.Groups.Propose(ctx, m.plan.To, queue.EncodeCommands(capture.Settings)); err != nil {
+			return r, err
+		}
+		m.settings = capture.Settings
+	}
 	backlog, err := capture.Select(ctx, status.Positions[i:i+1])
 	if err != nil {
 		return r, err
@@ -255,14 +247,22 @@ func (m *move) round(ctx context.Context) (r roundResult, err error) {
 	writer := queuecopy.NewWriter(queuecopy.WriterConfig{Epoch: m.epoch, Propose: m.cfg.Groups.Propose, Memory: m.cfg.Memory})
 	defer writer.Close()
 	to := round.Target{Queue: queue.CopyID(id), Group: m.plan.To, Name: m.queue.Name}
-	emit := func(_ queue.ID, piece []byte) error { return writer.Write(ctx, to, piece) }
+	m.disk.beginRound(capture.Bytes, backlog.Bytes)
+	emit := func(_ queue.ID, piece []byte) error {
+		if !capture.Held { // clients must not wait for a check, and the last round is short
+			if err := m.disk.spend(ctx, uint64(len(piece))); err != nil {
+				return err
+			}
+		}
+		return writer.Write(ctx, to, piece)
+	}
 	unfinished, err := capture.Additions(roundBytes, emit)
 	if err != nil {
 		return r, err
 	}
-	removals := round.NotEarly
+	removals, lacking := round.NotEarly, uint64(0)
 	if unfinished > 0 {
-		removals, r.lacking = round.EarlyAll, backlog.Bytes-min(backlog.Bytes, roundBytes)
+		removals, lacking = round.EarlyAll, backlog.Bytes
 	}
 	if err := capture.Removals(removals, emit); err != nil {
 		return r, err
@@ -270,25 +270,11 @@ func (m *move) round(ctx context.Context) (r roundResult, err error) {
 	if err := writer.Flush(ctx); err != nil {
 		return r, err
 	}
-	r.complete, r.held, r.total = unfinished == 0, capture.Held, max(capture.Bytes, backlog.Bytes)
-	if r.complete {
-		m.since = capture.Started().Index
+	if r.complete, r.held = unfinished == 0, capture.Held; r.complete {
+		m.since, m.disk.complete, m.disk.lacking = capture.Started().Index, true, 0
 	}
-	if r.lacking < m.least {
-		m.least, m.progressed = r.lacking, time.Now()
+	if lacking < m.least {
+		m.least, m.progressed = lacking, time.Now()
 	}
 	return r, nil
-}
-
-func (m *move) report(ctx context.Context, r roundResult) {
-	if time.Since(m.reported) < reportEvery {
-		return
-	}
-	m.reported = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, reportEvery)
-	defer cancel()
-	_, err := m.cfg.Meta.Apply(ctx, topology.ReportMove{ID: m.queue.ID, Number: m.plan.Number, Copied: r.total - r.lacking, Total: r.total})
-	if err != nil {
-		m.logger.Debug("cannot report the progress of a move", "error", err)
-	}
 }

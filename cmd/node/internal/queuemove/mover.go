@@ -48,6 +48,7 @@ type Groups interface {
 type MoverConfig struct {
 	Meta    Meta
 	Groups  Groups
+	Admin   *Admin // checks the disk space during a copy
 	Engine  func(group uint64) (e *leader.Engine, term uint64, ok bool)
 	Replica func(group uint64) (*group.Group, bool)
 	Memory  *budget.Budget

@@ -3,15 +3,25 @@ package queuemove
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// messageOverhead estimates the stored bytes of a message besides its body.
-const messageOverhead = 256
+const (
+	// messageOverhead estimates the stored bytes of a message besides its body and its properties.
+	messageOverhead = 128
+	// The properties are measured in sampleLength messages at each of samplePlaces, or in fewer once sampleBytes have been read.
+	samplePlaces, sampleLength, sampleBytes = 16, 4, 32 << 20
+	// marginBytes stays free above a node's limit, because its log grows by segments of 32 MiB, and a copy checks only now and then.
+	marginBytes = 32<<20 + checkBytes
+)
 
 // Survey implements Space with queries to all nodes.
-type Survey struct{ Peers nodequery.Client }
+type Survey struct {
+	Peers  nodequery.Client
+	Browse func(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.BrowsePage, error)
+}
 
 // QueueBytes implements Space. The statistics lack the size of scheduled messages, so it takes them to be as large as the others.
 func (s Survey) QueueBytes(ctx context.Context, id queue.ID) (bytes uint64, ok bool) {
@@ -19,11 +29,32 @@ func (s Survey) QueueBytes(ctx context.Context, id queue.ID) (bytes uint64, ok b
 		for i := range response.Queues {
 			q := &response.Queues[i]
 			bodies, messages := q.Bytes+q.DeadBytes, q.Ready+q.Unacked+q.DeadLetters
-			bodies += bodies / max(messages, 1) * q.Scheduled
-			bytes, ok = max(bytes, bodies+(messages+q.Scheduled)*messageOverhead), true
+			queued, known := s.propertyBytes(ctx, id, q.Ready+q.Unacked, false)
+			dead, deadKnown := s.propertyBytes(ctx, id, q.DeadLetters, true)
+			size := bodies + queued + dead
+			size += size/max(messages, 1)*q.Scheduled + (messages+q.Scheduled)*messageOverhead
+			bytes, ok = max(bytes, size), ok || (known && deadKnown)
 		}
 	}
 	return bytes, ok
+}
+
+// propertyBytes estimates the size of the properties and headers of a queue's messages or dead letters, which no statistic has.
+func (s Survey) propertyBytes(ctx context.Context, id queue.ID, messages uint64, dead bool) (bytes uint64, ok bool) {
+	var sampled, read uint64
+	b, gap := leader.Browse{Letters: dead, Limit: sampleLength}, max(messages/samplePlaces, sampleLength)-sampleLength
+	for place := 0; place < samplePlaces && sampled < messages && read < sampleBytes; place++ {
+		page, err := s.Browse(ctx, id, b, "")
+		if err != nil {
+			return 0, false
+		}
+		for i := range page.Messages {
+			m := &page.Messages[i]
+			bytes += uint64(m.Message.PayloadSize() + len(m.Message.Exchange) + len(m.Message.RoutingKey))
+			sampled, read, b.After = sampled+1, read+uint64(m.BodyBytes), m.Number+gap
+		}
+	}
+	return bytes / max(sampled, 1) * messages, true
 }
 
 // SpareBytes implements Space.
@@ -36,7 +67,7 @@ func (s Survey) SpareBytes(ctx context.Context) map[string]uint64 {
 	}
 	spare := make(map[string]uint64)
 	for _, d := range nodequery.Collect[disk](ctx, s.Peers, nodequery.Request{Kind: nodequery.Node}) {
-		if spare[d.Name] = d.Free - min(d.Free, d.Limit); d.Alarm {
+		if spare[d.Name] = d.Free - min(d.Free, d.Limit+marginBytes); d.Alarm {
 			spare[d.Name] = 0
 		}
 	}

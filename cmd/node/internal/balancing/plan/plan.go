@@ -27,6 +27,8 @@ const (
 	margin = 0.1
 	// A queue is not worth moving if it has less than this fraction of the load of its group's busiest queue.
 	negligible = 0.05
+	// costlyBytes is the size at which a queue must help twice as much as a small one to be moved first.
+	costlyBytes = 256 << 20
 )
 
 // Group describes a queue group.
@@ -54,8 +56,9 @@ func (r Replicas) Count() int { return max(r.Requested, r.Placed) }
 type Queue struct {
 	ID    queue.ID
 	Load  float64
-	Fixed bool // the queue must stay
-	Alone bool // the queue should share its group with few others
+	Bytes uint64 // the disk space of a copy; 0 if it has not been measured
+	Fixed bool   // the queue must stay
+	Alone bool   // the queue should share its group with few others
 }
 
 // Move sends a queue to another group.
@@ -72,7 +75,7 @@ type candidate struct {
 	queue    Queue
 	from, to *Group
 	ofNode   bool    // the move relieves the node, and not only the group
-	gain     float64 // greatest for the queue that splits the load most evenly
+	gain     float64 // greatest for a small queue that splits the load evenly
 }
 
 // Next returns the move that helps most, or false if none does. The result does not depend on the order of the groups or queues.
@@ -89,7 +92,8 @@ func Next(groups []Group) (Move, bool) {
 		from := &groups[i]
 		for _, q := range from.worthMoving() {
 			for j := range groups {
-				if c, ok := consider(q, from, &groups[j], nodes, mean); ok && (best == nil || c.compare(best) > 0) {
+				c, ok := consider(q, from, &groups[j], nodes, mean)
+				if c.gain /= float64(1 + q.Bytes/costlyBytes); ok && (best == nil || c.compare(best) > 0) {
 					best = new(c)
 				}
 			}

@@ -166,3 +166,16 @@ func TestPackingLeavesBusyGroupsAlone(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
+
+func TestASmallQueueMovesBeforeALargeOneThatHelpsAsMuch(t *testing.T) {
+	groups := cluster(1, []float64{0.4, 0.3, 0.1})
+	for _, c := range []struct {
+		bytes uint64
+		want  queue.ID
+	}{{1 << 20, 1}, {1 << 30, 2}} {
+		groups[0].Queues[0].Bytes = c.bytes
+		if m, ok := Next(groups); !ok || m.Queue != c.want {
+			t.Errorf("with %d bytes in the busiest queue: %+v, want queue %d", c.bytes, m, c.want)
+		}
+	}
+}

@@ -27,7 +27,9 @@ func incomingPositions(s *queue.State) (list []round.QueuePosition) {
 type QueueCapture struct {
 	*Capture
 	Held  bool   // the queue no longer changes, so a copy that has all pieces can replace it
-	Bytes uint64 // the approximate size of all its messages
+	Bytes uint64 // the approximate size of all its messages, without their properties
+	// Settings must reach the copy before the pieces, because they decide which IDs it reads from the messages.
+	Settings queue.Revise
 }
 
 // StartQueue captures a queue's changes after the log index since, or all of it if that is 0. The caller must close the capture.
@@ -38,6 +40,9 @@ func StartQueue(g *group.Group, id queue.ID, move, since uint64, memory *budget.
 		c.state, c.started = s, round.GroupStatus{Index: applied}
 		c.recording, c.Held, err = s.RecordQueue(id, move, since)
 		c.Bytes = s.StoredBytesOf(id)
+		if q := cmp.Or(s.Queue(id), s.Queue(queue.CopyID(id))); q != nil {
+			c.Settings = queue.Revise{Queue: id, Revision: q.Revision(), Settings: q.Settings()}
+		}
 	})
 	if err = cmp.Or(halted, err); err == nil {
 		_, err = c.hold.Cut() // later entries need no protection

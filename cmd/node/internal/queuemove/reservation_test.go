@@ -1,0 +1,122 @@
+package queuemove
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/meta"
+)
+
+const mib = 1 << 20
+
+// oneDisk is a cluster whose group 2 has a replica on node c. That node measures its disk once a second.
+type oneDisk struct {
+	Placement
+	definitions    *topology.Topology
+	estimate, room uint64
+	writes         []time.Time // one for each MiB
+}
+
+func (d *oneDisk) View(f func(*topology.Topology)) { f(d.definitions) }
+func (*oneDisk) Nodes() []meta.Node                { return nil }
+func (*oneDisk) Groups() []meta.GroupInfo {
+	return []meta.GroupInfo{{ID: 2, Replicas: []string{"b", "c"}, Target: []string{"b", "c"}}}
+}
+
+func (d *oneDisk) Apply(_ context.Context, c topology.Command) (topology.Result, error) {
+	return d.definitions.Apply(c)
+}
+
+func (d *oneDisk) QueueBytes(context.Context, queue.ID) (uint64, bool) { return d.estimate, true }
+
+func (d *oneDisk) SpareBytes(context.Context) map[string]uint64 {
+	spare := d.room
+	for _, at := range d.writes {
+		if time.Since(at) >= time.Second {
+			spare -= min(spare, mib)
+		}
+	}
+	return map[string]uint64{"b": 1 << 40, "c": spare}
+}
+
+func newOneDisk(t *testing.T, estimate, room uint64) *oneDisk {
+	d := &oneDisk{definitions: topology.New(), estimate: estimate, room: room}
+	d.definitions.SetLevel(level.Seventh)
+	d.must(t, topology.DeclareVHost{VHost: topology.VHost{Name: "/"}})
+	return d
+}
+
+func (d *oneDisk) must(t *testing.T, c topology.Command) *topology.Queue {
+	t.Helper()
+	r, err := d.definitions.Apply(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.Queue
+}
+
+func (d *oneDisk) begin(t *testing.T, name string) *reservation {
+	q := d.must(t, topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: 1}})
+	r := &reservation{admin: &Admin{Meta: d, Space: d}, logger: slog.Default(), queue: d.must(t, topology.BeginMove{ID: q.ID, From: 1, To: 2})}
+	r.reserve(t.Context())
+	return r
+}
+
+// copy writes messages of 1 MiB that have no bodies, in no time.
+func (d *oneDisk) copy(ctx context.Context, r *reservation, messages int) error {
+	r.beginRound(0, 0)
+	for range messages {
+		if err := r.spend(ctx, mib); err != nil {
+			return err
+		}
+		d.writes = append(d.writes, time.Now())
+	}
+	return nil
+}
+
+func TestOfTwoMovesThatCountTheSameSpaceOnlyTheOlderCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newOneDisk(t, 100*mib, 120*mib)
+		older, newer := d.begin(t, "a"), d.begin(t, "b")
+		if err := d.copy(t.Context(), newer, 100); err == nil || len(d.writes) > 1 {
+			t.Errorf("the newer move has written %d MiB: %v", len(d.writes), err)
+		}
+		if err := d.copy(t.Context(), older, 100); err != nil {
+			t.Errorf("the older move: %v", err)
+		}
+	})
+}
+
+func TestAnUnderestimatedCopyStopsWithinTheMargin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newOneDisk(t, 0, 100*mib)
+		err := d.copy(t.Context(), d.begin(t, "a"), 1000)
+		if written := uint64(len(d.writes)) * mib; err == nil || written > d.room+checkBytes {
+			t.Errorf("the copy has written %d bytes: %v", written, err)
+		}
+	})
+}
+
+func TestTheSampleOfHeadersCoversTheWholeQueue(t *testing.T) {
+	const first, messages = 5000, 1600
+	s := Survey{Browse: func(_ context.Context, _ queue.ID, b leader.Browse, _ string) (page leader.BrowsePage, _ error) {
+		for n := max(b.After+1, first); n < first+messages && len(page.Messages) < b.Limit; n++ {
+			m := leader.Browsed{Number: n}
+			if n >= first+messages/2 {
+				m.Message.Properties = make([]byte, 1000)
+			}
+			page.Messages = append(page.Messages, m)
+		}
+		return page, nil
+	}}
+	if bytes, ok := s.propertyBytes(t.Context(), 1, messages, false); !ok || bytes != 1000*messages/2 {
+		t.Errorf("%d bytes of properties, %v", bytes, ok)
+	}
+}
