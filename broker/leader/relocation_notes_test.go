@@ -29,7 +29,8 @@ func (r *rig) returnHeld(number uint64, rs ...leader.Request) *recorder {
 	r.commit(queue.Relocate{Queue: q1, Number: number, Step: queue.Arrive})
 	at, o := r.attach("a")
 	request(r.t, at, append(rs, leader.Resumed{})...)
-	_, err := r.engine.All(r.t.Context()) // statistics must not judge any message before the notes are read
+	synctest.Wait()
+	_, err := r.engine.StatsOf(r.t.Context(), []queue.ID{q1}) // statistics must not judge any message before the notes are read
 	must(r.t, err)
 	close(resumed)
 	synctest.Wait()
@@ -41,6 +42,7 @@ func TestAMoveKeepsRetryDelays(t *testing.T) {
 		r := newQueueWithNotes(t, retrying(queue.RetryAll))
 		r.publish("1", "2", "3")
 		at, _ := r.connect("a", subscription(1, consumer(3)))
+		synctest.Wait()
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
 		time.Sleep(600 * time.Millisecond)
 		request(t, at, settle(1, 2, leader.Requeue, 2, 2))
