@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -32,7 +30,6 @@ type GroupRemoval struct {
 	Meta    *meta.Meta
 	Engines *Engines
 	Alive   func(serverID string) bool
-	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
 	Stable  func(group uint64) raft.StableStore
 
 	since, before map[removalStep]time.Time // when each step became due, as of this pass and the previous one
@@ -56,7 +53,7 @@ func (r *GroupRemoval) due(name string, info meta.GroupInfo) bool {
 
 // unproven returns the unlisted groups that no leader has found empty yet. Their replicas keep running.
 func (r *GroupRemoval) unproven() []meta.GroupInfo {
-	return slices.DeleteFunc(r.Meta.UnlistedGroups(), func(info meta.GroupInfo) bool { return info.EmptyAt > 0 })
+	return slices.DeleteFunc(r.Meta.UnlistedGroups(), meta.GroupInfo.Removed)
 }
 
 // pass takes the steps that are due.
@@ -67,11 +64,11 @@ func (r *GroupRemoval) pass(ctx context.Context, g *Groups) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	r.before, r.since = r.since, make(map[removalStep]time.Time)
-	inUse := r.Meta.GroupsInUse()
+	inUse, required := r.Meta.GroupsInUse(), r.Meta.RequiredGroups()
 	for _, info := range append(r.Meta.Groups(), r.Meta.UnlistedGroups()...) {
 		var err error
-		if info.EmptyAt == 0 {
-			err = r.remove(ctx, g, info, slices.ContainsFunc(inUse, func(u meta.GroupInfo) bool { return u.ID == info.ID }))
+		if same := func(other meta.GroupInfo) bool { return other.ID == info.ID }; !info.Removed() {
+			err = r.remove(ctx, g, info, slices.ContainsFunc(inUse, same), slices.ContainsFunc(required, same))
 		} else if _, open := g.host.Group(info.ID); open || !g.without[info.ID] {
 			err = r.discard(ctx, g, info)
 		}
@@ -82,10 +79,9 @@ func (r *GroupRemoval) pass(ctx context.Context, g *Groups) {
 }
 
 // remove takes the next step for a group that no leader has found empty yet.
-func (r *GroupRemoval) remove(ctx context.Context, g *Groups, info meta.GroupInfo, inUse bool) error {
+func (r *GroupRemoval) remove(ctx context.Context, g *Groups, info meta.GroupInfo, inUse, required bool) error {
 	unused := info.Unlisted || (!inUse && info.Size != r.Meta.Replicas())
-	running := len(slices.DeleteFunc(slices.Clone(info.Replicas), func(id string) bool { return !r.Alive(id) }))
-	if unused && !info.Unlisted && running <= len(info.Replicas)/2 && r.due("unlist", info) {
+	if unused && !info.Unlisted && !required && r.due("unlist", info) {
 		g.logger.Info("unlisting an empty queue group that has no majority", "group", info.ID)
 		return r.Meta.RemoveGroup(ctx, info.ID, 0)
 	}
@@ -97,6 +93,7 @@ func (r *GroupRemoval) remove(ctx context.Context, g *Groups, info meta.GroupInf
 	s := replica.Status()
 	switch {
 	case !unused || !leads:
+	case s.Applied != s.Last:
 	case isEmpty(replica):
 		if r.due("remove", info) {
 			g.logger.Info("removing an empty queue group", "group", info.ID)
@@ -124,8 +121,8 @@ func (r *GroupRemoval) recreate(ctx context.Context, g *Groups, info meta.GroupI
 		return err
 	case s.Last > 0 && removed > 0:
 		return store.SetUint64(keyRemoved, 0)
-	case s.Last > 0, info.Term == 0, removed == 0 && !unused:
-	case slices.ContainsFunc(r.Meta.Nodes(), func(n meta.Node) bool { return !r.Alive(n.ID) }): // that node may have a replica
+	case s.Last > 0, info.Term == 0, info.Unlisted, removed == 0 && !unused:
+	case slices.ContainsFunc(r.Meta.Nodes(), func(n meta.Node) bool { return !r.hasNoData(ctx, g, n.ID, info.ID) }):
 	case r.due("recreate", info):
 		if _, err := r.Meta.ForceRecovery(ctx, info.ID); err != nil {
 			return err
@@ -136,7 +133,7 @@ func (r *GroupRemoval) recreate(ctx context.Context, g *Groups, info meta.GroupI
 }
 
 // discard deletes this node's replica of a removed group. A replica that has messages has either missed the group's last entries, or has
-// gone back in time. It runs until it is elected, which relists the group, or until no majority is left that could elect it.
+// gone back in time. It runs until it is elected, which relists the group, or until it is superseded. A corrupt or stale replica stays.
 func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupInfo) error {
 	if _, open := g.host.Group(info.ID); !open {
 		has, err := g.host.HasData(info.ID)
@@ -160,7 +157,7 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	if leads && !empty {
 		return r.relist(ctx, g, info)
 	}
-	spare := (empty && (leads || s.Applied >= info.EmptyAt)) || r.abandoned(ctx, g, s)
+	spare := (empty && s.Applied == s.Last && (leads || s.Applied >= info.EmptyAt)) || r.superseded(ctx, g, info, s)
 	if !spare || !r.due("discard", info) || !g.current(ctx) {
 		return nil
 	}
@@ -170,25 +167,32 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	if err := r.Stable(info.ID).SetUint64(keyRemoved, 1); err != nil {
 		return err
 	}
-	err := g.host.Discard(info.ID)
+	err := replica.Delete()
 	g.without[info.ID] = err == nil
 	return err
 }
 
-// abandoned reports whether too few of the voters that a replica knows can still have a replica to elect a leader.
-func (r *GroupRemoval) abandoned(ctx context.Context, g *Groups, s group.Status) bool {
-	left := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool {
-		if id == g.self || !r.Alive(id) {
-			return g.forgotten(id)
-		}
-		other, err := r.Replica(ctx, id, s.ID)
-		return status.Code(err) == codes.NotFound || (err == nil && other.Last == 0)
-	})
+// superseded reports whether a replica has no entry after the state that was found empty, and can never be elected because too many of its
+// voters have no data.
+func (r *GroupRemoval) superseded(ctx context.Context, g *Groups, info meta.GroupInfo, s group.Status) bool {
+	if s.Last > info.EmptyAt || peer.RecoveryEpochOf(s.Term) > info.Life {
+		return false
+	}
+	left := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return r.hasNoData(ctx, g, id, s.ID) })
 	return len(left) <= len(s.Replicas)/2
 }
 
-// isEmpty reports whether a replica has nothing that a client or another group could need. A group that has ever had a stream segment
-// is never empty, because only its leader deletes that segment's object.
+// hasNoData reports whether a node has confirmed that it stores nothing of a group. A replica that is not open may still have data.
+func (r *GroupRemoval) hasNoData(ctx context.Context, g *Groups, serverID string, id uint64) bool {
+	if !r.Alive(serverID) {
+		return false
+	}
+	c, err := g.host.ClosedReplica(ctx, serverID, id)
+	return err == nil && c == peer.ClosedReplica{}
+}
+
+// isEmpty reports whether a replica's applied state has nothing that a client or another group could need. A group that has ever had a
+// stream segment is never empty, because only its leader deletes that segment's object.
 func isEmpty(replica *group.Group) (empty bool) {
 	replica.Locked(func(s *queue.State) {
 		empty = s.QueueCount() == 0 && len(s.InTransit()) == 0 && s.PreparedCount() == 0 && len(maps.Collect(s.TxDecisions())) == 0 &&

@@ -144,7 +144,7 @@ func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 		return false // the next pass asks again
 	}
 	info, known := g.meta.Group(id)
-	return known && info.EmptyAt == 0 && !info.Hosts(g.self)
+	return known && !info.Removed() && !info.Hosts(g.self)
 }
 
 // current reports whether the node has joined, and has passed a read barrier.

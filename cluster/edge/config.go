@@ -76,6 +76,8 @@ type Config struct {
 	AnyGroup func() (group uint64, ok bool)
 	// Unlisted, if set, reports whether a group is being removed, and whether its last leader has found it empty.
 	Unlisted func(group uint64) (unlisted, empty bool)
+	// Current is a read barrier for the metadata. It is required if Unlisted is set.
+	Current func(context.Context) error
 	// Caller returns the sender of an RPC.
 	Caller func(context.Context) (leader.EdgeID, bool)
 	// Match compiles a filter for Browse. If Match is nil, filters are not supported.

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -23,6 +24,15 @@ func (c *Config) unlisted(t Target) (unlisted, empty bool) {
 		return false, false
 	}
 	return c.Unlisted(t.Group)
+}
+
+// removed reports whether t's group was removed as empty. It passes a read barrier, because the group may have been listed again.
+func (c *Config) removed(ctx context.Context, t Target) bool {
+	if _, empty := c.unlisted(t); !empty || c.Current(ctx) != nil {
+		return false // the caller retries
+	}
+	_, empty := c.unlisted(t)
+	return empty
 }
 
 // endGone closes the sessions and attachments of unlisted groups, and those for transient queues whose host process has exited. A session

@@ -30,9 +30,6 @@ func fromTxTarget(t queue.TxTarget) Target {
 func (e *Edge) step(ctx context.Context, t Target, c queue.Tx, part *txPart) (queue.TxResult, error) {
 	sent := false
 	for tries := 0; ; tries++ {
-		if _, empty := e.cfg.unlisted(t); empty && (c.Step == queue.TxAbort || c.Step == queue.TxFinish) {
-			return queue.TxResult{}, errHomeGone // the group had neither a decision nor a prepared part
-		}
 		node, err := e.leaderOf(ctx, t)
 		if err == nil && ctx.Err() == nil {
 			var result queue.TxResult
@@ -40,6 +37,9 @@ func (e *Edge) step(ctx context.Context, t Target, c queue.Tx, part *txPart) (qu
 				return result, nil
 			}
 			sent = true
+		}
+		if (c.Step == queue.TxAbort || c.Step == queue.TxFinish) && e.cfg.removed(ctx, t) {
+			return queue.TxResult{}, errHomeGone // the group had neither a decision nor a prepared part
 		}
 		if errors.Is(err, errHomeGone) || !pause(ctx, tries) {
 			if err = errors.Join(err, ctx.Err()); !sent {

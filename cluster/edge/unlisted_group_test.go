@@ -1,16 +1,21 @@
 package edge
 
 import (
+	"context"
 	"errors"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
 // The queue of an unsent message may have moved to another group, so a confirm would lose the message.
 func TestAnUnlistedGroupEndsItsSessionWithoutAConfirm(t *testing.T) {
-	e := New(Config{Local: &local{}, Unlisted: func(group uint64) (bool, bool) { return group == 1, true }})
+	e := New(Config{
+		Self: leader.EdgeID{Node: "self"}, Local: &local{}, Current: func(context.Context) error { return nil },
+		Unlisted: func(group uint64) (bool, bool) { return group == 1, true },
+	})
 	session := func(group uint64) *session {
 		s, err := e.session(Target{Group: group})
 		if err != nil {
@@ -35,5 +40,22 @@ func TestAnUnlistedGroupEndsItsSessionWithoutAConfirm(t *testing.T) {
 	}
 	if committed, err := e.Resolve(t.Context(), queue.TxTarget{Group: 1}, queue.TxID{}); committed || err != nil {
 		t.Errorf("a transaction of the removed group: committed %t, %v", committed, err)
+	}
+}
+
+func TestStaleMetadataDoesNotDecideATransaction(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	removed := true
+	e := New(Config{
+		Self: leader.EdgeID{Node: "self"}, Local: &local{}, Unlisted: func(uint64) (bool, bool) { return removed, removed },
+		Current: func(context.Context) error {
+			removed = false
+			cancel()
+			return nil
+		},
+	})
+	if _, err := e.Resolve(ctx, queue.TxTarget{Group: 1}, queue.TxID{}); err == nil {
+		t.Error("the transaction counts as aborted, although its group was listed again")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +19,7 @@ import (
 // acknowledged. That rule does not apply here, because a new recovery epoch does not rely on earlier votes or acknowledgements.
 
 // ClosedReplica asks a node how much of its corrupt or discarded replica is still readable. The node may be local or remote.
+// For any other replica with data, open or not, it sets only LastIndex. From level 7, the zero value thus proves that there is no data.
 func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
 	if serverID == h.cfg.Self {
 		return h.inspectClosed(group)
@@ -38,17 +40,22 @@ func (s repairServer) Closed(_ context.Context, request *pb.RepairClosedRequest)
 	return &pb.RepairClosedReply{Corrupt: c.Corrupt, ReadableIndex: c.ReadableIndex, ReadableTerm: c.ReadableTerm, LastIndex: c.LastIndex}, err
 }
 
-func (h *Host) inspectClosed(id uint64) (peer.ClosedReplica, error) {
+func (h *Host) inspectClosed(id uint64) (c peer.ClosedReplica, err error) {
 	corrupt := h.CorruptReplicas()[id] != nil
-	if !corrupt {
-		if kept, err := h.awaitsRemoval(id); !kept || err != nil {
-			return peer.ClosedReplica{}, err
+	if g, open := h.Group(id); open && !corrupt {
+		return peer.ClosedReplica{LastIndex: g.raft.LastIndex()}, nil
+	}
+	if kept, err := h.awaitsRemoval(id); !corrupt && (!kept || err != nil) {
+		has, errData := h.HasData(id)
+		if has {
+			c.LastIndex = math.MaxUint64
 		}
+		return c, errors.Join(err, errData)
 	}
 	h.mu.Lock()
 	failedBefore := h.salvaged[id]
 	h.mu.Unlock()
-	c, err := h.readablePart(id)
+	c, err = h.readablePart(id)
 	if failedBefore || errors.Is(err, log.ErrCorrupt) || errors.Is(err, errSnapshot) {
 		return peer.ClosedReplica{Corrupt: true}, nil
 	}
@@ -66,11 +73,7 @@ func (h *Host) awaitsRemoval(id uint64) (bool, error) {
 	if !unassigned {
 		return false, nil
 	}
-	stable, err := h.cfg.Stable(id)
-	if err != nil {
-		return false, err
-	}
-	step, err := storedNumber(stable, keyDiscardStep)
+	_, step, err := h.cfg.stored(id, keyDiscardStep)
 	return step == stepMarked, err
 }
 

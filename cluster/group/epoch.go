@@ -26,8 +26,7 @@ type RecoveryEpoch struct {
 	Heir   string // ServerID of the recovery source
 	Empty  bool   // whether the recovery source starts empty because no data survived
 	// Stamp is higher for a later recovery, or 0 if unknown. Number is too small to skip to the clock, so it can repeat after a revert.
-	Stamp   uint64
-	Removed bool // whether the group was removed, so that no leader can authorize the deletion of a replica
+	Stamp uint64
 }
 
 // supersedes reports whether the replica on the given server, which has entered an epoch with this number and stamp, is stale. The number
@@ -65,11 +64,8 @@ func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch RecoveryEpoch,
 
 // StoredEpoch returns the number of the recovery epoch that the local replica has entered last.
 func (h *Host) StoredEpoch(id uint64) (uint64, error) {
-	stable, err := h.cfg.Stable(id)
-	if err != nil {
-		return 0, err
-	}
-	return storedNumber(stable, keyEpoch)
+	_, number, err := h.cfg.stored(id, keyEpoch)
+	return number, err
 }
 
 // admit checks whether a replica may be opened in the current recovery epoch. It refuses a replica with data from an earlier epoch, except
@@ -200,7 +196,7 @@ func (g *Group) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableStore, corrupt bool) (isSource bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	switch {
-	case err != nil || epoch.Removed:
+	case err != nil:
 		return false, err
 	case !stale || epoch.Heir != h.cfg.Self:
 		return false, h.requestRemoval(ctx, id)

@@ -13,11 +13,7 @@ var keyOrigin = []byte("Origin")
 // CheckOrigin precedes opening or discarding a replica. If the replica has data of another origin, CheckOrigin closes the replica and
 // returns ErrOtherOrigin. Otherwise it records the origin if the node hosts the group. An origin of 0 is unknown, and matches any other.
 func (h *Host) CheckOrigin(id, origin uint64, hosts bool) error {
-	stable, err := h.cfg.Stable(id)
-	if err != nil {
-		return err
-	}
-	stored, err := storedNumber(stable, keyOrigin)
+	stable, stored, err := h.cfg.stored(id, keyOrigin)
 	if err != nil || origin == 0 || origin == stored {
 		return err
 	}

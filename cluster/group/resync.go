@@ -140,6 +140,22 @@ func (h *Host) Discard(id uint64) error {
 	return h.beginDiscard(id, nil, &discardState{})
 }
 
+// Delete is like Host.Discard, but needs no leader's permission. The caller must have checked that nothing needs this replica's data.
+func (g *Group) Delete() error {
+	if err := g.stable.SetUint64(keyDiscardStep, stepRemoved); err != nil {
+		return err
+	}
+	return g.host.Discard(g.id)
+}
+
+// stored returns a group's stable store, and the number that it has for a key.
+func (c *Config) stored(id uint64, key []byte) (stable raft.StableStore, number uint64, err error) {
+	if stable, err = c.Stable(id); err == nil {
+		number, err = storedNumber(stable, key)
+	}
+	return stable, number, err
+}
+
 // discardEmpty discards a replica without data. It may still have segment files, for example if an earlier discard was interrupted.
 func (h *Host) discardEmpty(id uint64) {
 	hasFiles := h.archives.HasFiles(id)
@@ -158,11 +174,7 @@ func (h *Host) discardEmpty(id uint64) {
 
 // empty reports whether this node has no stored data for a group. Without data, the node can neither vote nor serve the group.
 func (h *Host) empty(id uint64) (bool, error) {
-	stable, err := h.cfg.Stable(id)
-	if err != nil {
-		return false, err
-	}
-	step, err := storedNumber(stable, keyDiscardStep)
+	_, step, err := h.cfg.stored(id, keyDiscardStep)
 	if err != nil || step == stepMarked || step == stepRemoved {
 		return false, err
 	}
@@ -255,11 +267,7 @@ func (h *Host) excuseReadError(id uint64, err error) error {
 
 // mark durably records that the replica must not be opened with its current data.
 func (h *Host) mark(id uint64) error {
-	stable, err := h.cfg.Stable(id)
-	if err != nil {
-		return err
-	}
-	step, err := storedNumber(stable, keyDiscardStep)
+	stable, step, err := h.cfg.stored(id, keyDiscardStep)
 	if err != nil || step == stepMarked || step == stepRemoved {
 		return err
 	}
@@ -330,11 +338,7 @@ func (h *Host) discardSteps(ctx context.Context, id uint64) error {
 	if opening {
 		return errOpening
 	}
-	stable, err := h.cfg.Stable(id)
-	if err != nil {
-		return err
-	}
-	step, err := storedNumber(stable, keyDiscardStep)
+	stable, step, err := h.cfg.stored(id, keyDiscardStep)
 	if err != nil {
 		return err
 	}

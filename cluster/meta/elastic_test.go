@@ -372,10 +372,14 @@ func TestNodeNeededForQuorumCanBeForgottenOnlyByForce(t *testing.T) {
 		c.simulateMoves(t)
 		c.addAll(func(cfg *Config) { cfg.ForgetAfter = time.Minute }, "a", "b", "c", "d", "e")
 		c.awaitPlacement(t, 20, "a", "b", "c", "d", "e")
+		m := c.named("a").running()
+		for _, g := range m.Groups() {
+			_, err := m.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprint(g.ID), Durable: true, Group: g.ID}})
+			must(t, err)
+		}
 		c.named("d").stop()
 		c.named("e").stop()
 		time.Sleep(2 * time.Minute)
-		m := c.named("a").running()
 		if got := len(m.Nodes()); got != 5 {
 			t.Fatalf("%d nodes: one that is needed was forgotten", got)
 		}
@@ -385,6 +389,24 @@ func TestNodeNeededForQuorumCanBeForgottenOnlyByForce(t *testing.T) {
 		if err := m.Forget(t.Context(), "e", true); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func TestEmptyGroupsOfTheDefaultSizeDoNotKeepADeadNode(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		c.addAll(nil, "a", "b", "c", "d", "e")
+		c.awaitPlacement(t, 20, "a", "b", "c", "d", "e")
+		c.named("d").stop()
+		c.named("e").stop()
+		time.Sleep(time.Minute)
+		m := c.named("a").running()
+		if len(m.RequiredGroups()) == len(m.Groups()) {
+			t.Fatal("no group has lost its majority")
+		}
+		must(t, m.Forget(t.Context(), "e", false))
+		must(t, m.Retire(t.Context(), "d", false))
+		eventually(t, time.Minute, "both nodes are removed", func() bool { return len(m.Nodes()) == 3 })
 	})
 }
 

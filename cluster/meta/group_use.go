@@ -12,8 +12,7 @@ import (
 // maxRemovedGroups limits how many removed groups are remembered. A node that has missed more removals adds such a group again.
 const maxRemovedGroups = 1024
 
-// GroupsInUse lists the groups that have a queue, an incoming move, MQTT state or orphans. Nothing may wait for any other group.
-// Such an empty group can still be finishing the work of a deleted queue, so a consistent copy includes it while it has a leader.
+// GroupsInUse lists the groups that have a queue, an incoming move, MQTT state or orphans.
 func (ls *localState) GroupsInUse() (list []GroupInfo) {
 	ls.fsm.view(func(s *state) {
 		list = slices.DeleteFunc(s.sortedGroups(), func(g GroupInfo) bool { return !s.inUse(g) })
@@ -51,7 +50,8 @@ func (s groupRemover) remove(c *pb.MetaRemoveGroup) error {
 		return err
 	}
 	g.Unlisted, g.EmptyAt = true, c.GetEmptyAt()
-	if s.groups[g.ID] = g; g.EmptyAt > 0 {
+	s.groups[g.ID] = g
+	if g.Removed() {
 		delete(s.groups, g.ID)
 		s.removed = append(slices.Clone(s.removed[max(len(s.removed)+1-maxRemovedGroups, 0):]), g)
 	}
@@ -81,20 +81,56 @@ func (s groupRemover) relist(id uint64, eff *effects) {
 func (s groupRemover) relistFor(changes []topology.Change, eff *effects) {
 	for i := range changes {
 		if c := &changes[i]; c.Queue != nil && c.Kind != topology.QueueRemoved {
-			if s.relist(c.Queue.Group, eff); c.Queue.Move().Active {
+			s.relist(c.Queue.Group, eff)
+			if c.Queue.Move().Active {
 				s.relist(c.Queue.Move().To, eff)
 			}
 		}
 	}
 }
 
-// groupsThatMatter returns the groups that the removal of a node must respect. It omits those that were created on demand, are not in
-// use, and have no majority, because their replicas can neither move nor be of use.
-func (nr *nodeRemover) groupsThatMatter(alive map[string]bool) (list []GroupInfo) {
+// relistForMQTT relists each group that a move of MQTT state had chosen just before the group's removal.
+func (s groupRemover) relistForMQTT(eff *effects) {
+	for id := range s.groups {
+		if s.mqtt.UsesGroup(id) {
+			s.relist(id, eff)
+		}
+	}
+	for i := len(s.removed) - 1; i >= 0; i-- { // backward, because relist deletes the element
+		if id := s.removed[i].ID; s.mqtt.UsesGroup(id) {
+			s.relist(id, eff)
+		}
+	}
+}
+
+// RequiredGroups lists the groups that an operation may wait for. It omits those that are not in use and have no running majority.
+// An unused group with a majority counts, because it can still be finishing a transaction or the dead letters of a deleted queue.
+func (nr *nodeRemover) RequiredGroups() []GroupInfo { return nr.requiredGroups(nr.cfg.living()) }
+
+func (nr *nodeRemover) requiredGroups(alive map[string]bool) (list []GroupInfo) {
 	nr.fsm.view(func(s *state) {
-		list = slices.DeleteFunc(s.sortedGroups(), func(g GroupInfo) bool {
-			return g.Size != nr.cfg.Replicas && !mostLive(g.Replicas, alive) && !s.inUse(g)
-		})
+		list = slices.DeleteFunc(s.sortedGroups(), func(g GroupInfo) bool { return !s.requires(g, alive) })
 	})
 	return list
+}
+
+func (s *state) requires(g GroupInfo, alive map[string]bool) bool {
+	return mostLive(g.Replicas, alive) || s.inUse(g)
+}
+
+// warnUnverified names the groups on a server that its removal does not wait for, although no leader has found them empty.
+func (nr *nodeRemover) warnUnverified(id string) {
+	var ids []uint64
+	alive := nr.cfg.living()
+	nr.fsm.view(func(s *state) {
+		for _, g := range hosted(s.groupsWithReplicas(), id) {
+			if !s.requires(g, alive) {
+				ids = append(ids, g.ID)
+			}
+		}
+	})
+	if len(ids) > 0 {
+		nr.cfg.Logger.Warn("removing a node that has replicas of unused queue groups without a majority; "+
+			"commit decisions and pending dead letters of deleted queues in these groups can be lost", "node", id, "queue_groups", ids)
+	}
 }

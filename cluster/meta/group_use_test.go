@@ -95,7 +95,13 @@ func TestMQTTFlowsKeepAGroupInUse(t *testing.T) {
 		return out[0].Result
 	}
 	session := apply(mqttstate.Open{Key: key, Connection: "c"}).Session
+	l.s.level = level.Seventh
+	l.removeGroup(2, 5)
 	apply(mqttstate.MoveFlows{Key: key, Generation: session.Generation, To: mqttstate.FlowLocation{Group: 2}})
+	groupRemover{l.s}.relistForMQTT(&effects{})
+	if len(l.s.sortedGroups()) != 2 {
+		t.Error("a late move of flows has not listed its group again")
+	}
 	if l = l.restartAfter(time.Second); l.s.inUse(l.s.groups[1]) || !l.s.inUse(l.s.groups[2]) {
 		t.Error("the flows do not count for their group alone")
 	}
@@ -109,8 +115,8 @@ func TestTheRemovalOfANodeIgnoresOnlyUnusedGroupsWithoutAMajority(t *testing.T) 
 	l.ensureGroup(3)
 	l.declare("q")
 	nr := nodeRemover{cfg: &Config{Replicas: 3}, fsm: &fsm{state: l.s}}
-	for alive, want := range map[bool][]uint64{true: {1, 2, 3}, false: {1, 3}} {
-		if got := idsOfGroups(nr.groupsThatMatter(map[string]bool{"a@1": alive})); !slices.Equal(got, want) {
+	for alive, want := range map[bool][]uint64{true: {1, 2, 3}, false: {1}} {
+		if got := idsOfGroups(nr.requiredGroups(map[string]bool{"a@1": alive})); !slices.Equal(got, want) {
 			t.Errorf("with a running node (%t), the groups are %v, want %v", alive, got, want)
 		}
 	}

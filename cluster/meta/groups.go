@@ -192,8 +192,8 @@ func (p *placer) preferring(v view) map[string]int {
 }
 
 // newGroups gives every eligible node its share of groups. It takes surplus groups from other nodes before creating new groups. A node can
-// have a surplus after inheriting the groups of a forgotten or retiring node. Such groups are never removed, so newGroups waits for a surplus
-// that is still moving.
+// have a surplus after inheriting the groups of a forgotten or retiring node. Groups of the default size stay, so newGroups waits for a
+// surplus that is still moving.
 func (p *placer) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
 	have := p.preferring(v)
 	var errs error

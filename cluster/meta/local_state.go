@@ -165,6 +165,9 @@ type GroupInfo struct {
 	EmptyAt  uint64 // the index in the group's log at which its leader has found it empty; until then 0, and its replicas must stay
 }
 
+// Removed reports whether a leader has found the unlisted group empty, so that its replicas may be deleted.
+func (g GroupInfo) Removed() bool { return g.EmptyAt > 0 }
+
 // Hosts reports whether the node is a current or target replica.
 func (g GroupInfo) Hosts(id string) bool {
 	return slices.Contains(g.Replicas, id) || slices.Contains(g.Target, id)

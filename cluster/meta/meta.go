@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
+	"github.com/warrenmq/warren/cluster/meta/internal/transport"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -84,7 +85,7 @@ func (m *Meta) buildReplication(bootstrap *bootstrapState) {
 		self: mqttstate.Process{Node: self.ID, Epoch: self.Epoch}, events: &eventSource{to: cfg.Events, proposals: proposals},
 	}
 	node := &raftNode{cfg: cfg, log: cfg.Logger, fsm: f, bootstrap: bootstrap, stalls: m.disk, refused: make(chan error, 1)}
-	node.transport = adaptTransport(cfg.Transport, &node.raft)
+	node.transport = transport.Adapt(cfg.Transport, &node.raft)
 	f.reached, f.refused = node.reached, node.refuse
 	m.deletions = newDeletions(process{self.ID, self.Epoch}, f)
 	f.deletions, f.events.deletions = m.deletions, m.deletions

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/meta/internal/transport"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
@@ -59,7 +60,7 @@ func (n *notifier) last() (index, term uint64) {
 	return n.index, n.term
 }
 
-func (n *notifier) run(ctx context.Context, r *raft.Raft, trans completeTransport) {
+func (n *notifier) run(ctx context.Context, r *raft.Raft, trans transport.Complete) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	followers := make(map[raft.ServerID]chan struct{}) // wake channels of the sender goroutines, one per current or former member
@@ -92,7 +93,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans completeTranspor
 }
 
 // send tells one follower of each new commit. If several commits are pending, it reports only the latest.
-func (n *notifier) send(ctx context.Context, wake <-chan struct{}, t completeTransport, to raft.Server) {
+func (n *notifier) send(ctx context.Context, wake <-chan struct{}, t transport.Complete, to raft.Server) {
 	var trans raft.Transport = t
 	if stream := t.CommitStream(to.ID); stream != nil {
 		trans = streamingTransport{t, stream}

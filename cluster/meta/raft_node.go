@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/internal/termguard"
 	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
+	"github.com/warrenmq/warren/cluster/meta/internal/transport"
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
@@ -31,7 +32,7 @@ type raftNode struct {
 	fsm       *fsm
 	bootstrap *bootstrapState
 	stalls    *diskmonitor.Monitor
-	transport completeTransport
+	transport transport.Complete
 
 	raft    atomic.Pointer[raft.Raft] // nil until the instance is open
 	calls   calls
@@ -223,7 +224,7 @@ const cachedEntries = 4
 // earlySendLog makes the disk syncs of the leader and its followers overlap. Only Raft may write to it.
 type earlySendLog struct {
 	raft.LogStore
-	transport earlySender
+	transport transport.Complete
 }
 
 func (l earlySendLog) StoreLogs(entries []*raft.Log) error {

@@ -126,14 +126,14 @@ func (nr *nodeRemover) forgetServers(ctx context.Context, servers []Node, alive 
 		if n.ID == nr.cfg.Self.ID || (alive[n.ID] && !force) {
 			return fmt.Errorf("%s: %w", name, ErrAlive)
 		}
-		if groups := needed(nr.groupsThatMatter(alive), n.ID, alive); len(groups) > 0 && !force {
+		if groups := needed(nr.requiredGroups(alive), n.ID, alive); len(groups) > 0 && !force {
 			return fmt.Errorf("%s: %w: groups %v", name, ErrNeeded, groups)
 		}
 		if !force {
 			if groups := nr.unproven(ctx, n.ID); len(groups) > 0 {
 				return fmt.Errorf("%s: %w: groups %v have no leader, and too few of their other replicas are intact", name, ErrNeeded, groups)
 			}
-			if groups := nr.recovery.neededForSegments(ctx, nr.groupsThatMatter(alive), n.ID, alive); len(groups) > 0 {
+			if groups := nr.recovery.neededForSegments(ctx, nr.requiredGroups(alive), n.ID, alive); len(groups) > 0 {
 				return fmt.Errorf("%s: %w: groups %v lack stream segment files that only this node may have", name, ErrNeeded, groups)
 			}
 		}
@@ -166,6 +166,7 @@ func (nr *nodeRemover) unproven(ctx context.Context, id string) []uint64 {
 }
 
 func (nr *nodeRemover) forget(ctx context.Context, id string) error {
+	nr.warnUnverified(id)
 	return nr.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: id}})
 }
 
@@ -241,7 +242,7 @@ func (nr *nodeRemover) moveReplicasAway(ctx context.Context) (held int, err erro
 	} else if voters := others(s.Voters); len(voters) > 0 && !mostLive(voters, alive) {
 		return 0, fmt.Errorf("%w: too few other nodes are running to form a majority", ErrCannotLeave)
 	}
-	groups := hosted(nr.groupsThatMatter(alive), self)
+	groups := hosted(nr.requiredGroups(alive), self)
 	targets := make([][]string, len(groups))
 	for i, g := range groups {
 		kept := others(g.Target)

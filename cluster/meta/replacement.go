@@ -34,7 +34,7 @@ func (t *leaderState) forget(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
 		after, replaced := t.cfg.ForgetAfter, t.replaced(v, n)
-		late := after > 0 && t.stopped.atLeast(n.ID, after) && len(needed(t.remover.groupsThatMatter(v.alive), n.ID, v.alive)) == 0
+		late := after > 0 && t.stopped.atLeast(n.ID, after) && len(needed(t.remover.requiredGroups(v.alive), n.ID, v.alive)) == 0
 		if !replaced && !late {
 			delete(t.kept, n.ID)
 			continue

@@ -115,7 +115,7 @@ func (nr *nodeRemover) FinishRetirement(ctx context.Context) (removed bool, err 
 	if slices.Contains(nr.local.Forgotten(), self) {
 		return true, nil
 	}
-	if n, _ := nr.local.Node(self); !n.Retiring || len(hosted(nr.groupsThatMatter(nr.cfg.living()), self)) > 0 ||
+	if n, _ := nr.local.Node(self); !n.Retiring || len(hosted(nr.RequiredGroups(), self)) > 0 ||
 		slices.Contains(nr.membership.Status().Voters, self) {
 		return false, nil
 	}
@@ -128,10 +128,23 @@ func (nr *nodeRemover) FinishRetirement(ctx context.Context) (removed bool, err 
 	return err == nil, err
 }
 
-// finish takes the last step of a removal. The state machine refuses that step while any listed group has a replica on the node.
+// finish takes the last step of a removal. The state machine refuses that step while any listed group has a replica on the node, so finish
+// first unlists the groups that are not required. Below level 7, it can only forget the node, which a late cancellation does not prevent.
 func (nr *nodeRemover) finish(ctx context.Context, id string, alive map[string]bool) error {
-	if len(hosted(nr.local.Groups(), id)) > 0 && len(hosted(nr.groupsThatMatter(alive), id)) == 0 {
-		return nr.forget(ctx, id)
+	if err := nr.reads.Current(ctx); err != nil {
+		return err
+	}
+	groups := hosted(nr.local.Groups(), id)
+	if n, _ := nr.local.Node(id); n.Retiring && len(hosted(nr.requiredGroups(alive), id)) == 0 {
+		if len(groups) > 0 && nr.local.Level() < level.Seventh {
+			return nr.forget(ctx, id)
+		}
+		nr.warnUnverified(id)
+		for _, g := range groups {
+			if err := nr.admin.RemoveGroup(ctx, g.ID, 0); err != nil {
+				return err
+			}
+		}
 	}
 	return nr.proposer.propose(ctx, retireCommand(id, pb.MetaRetire_FINISH)).err
 }
@@ -140,7 +153,7 @@ func (nr *nodeRemover) finish(ctx context.Context, id string, alive map[string]b
 func (t *leaderState) finishRetirements(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		if !n.Retiring || v.alive[n.ID] || len(hosted(t.remover.groupsThatMatter(v.alive), n.ID)) > 0 ||
+		if !n.Retiring || v.alive[n.ID] || len(hosted(t.remover.requiredGroups(v.alive), n.ID)) > 0 ||
 			slices.Contains(t.membership.Status().Voters, n.ID) {
 			continue
 		}
@@ -263,7 +276,7 @@ type Retirement struct {
 // running nodes have caught up. Groups without a majority are not waited for.
 func (nr *nodeRemover) Retirement(ctx context.Context, name string) (Retirement, error) {
 	v, status := view{alive: nr.cfg.living()}, nr.membership.Status()
-	v.groups = nr.groupsThatMatter(v.alive)
+	v.groups = nr.requiredGroups(v.alive)
 	nr.fsm.view(func(s *state) {
 		v.nodes, v.forgotten, v.level, v.sizes = s.sortedNodes(), s.forgotten, s.level, s.topology.GroupSizes()
 		v.closed = s.pair.Closed

@@ -145,6 +145,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 			switch body := c.GetBody().(type) {
 			case *pb.MetaCommand_Mqtt:
 				out.result, out.mqtt, out.err = s.applyMQTT(rec, c, &eff)
+				groupRemover{s}.relistForMQTT(&eff)
 			case *pb.MetaCommand_Workers:
 				out.result, out.accepted, out.err = s.applyWorkers(body.Workers, &eff)
 			default:
@@ -213,7 +214,8 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		eff.groups = true
 		return topology.Result{}, s.setReplicas(body.SetReplicas)
 	case *pb.MetaCommand_SetOrphans:
-		if eff.groups = true; body.SetOrphans.GetPresent() {
+		eff.groups = true
+		if body.SetOrphans.GetPresent() {
 			groupRemover{s}.relist(body.SetOrphans.GetGroup(), eff)
 		}
 		return topology.Result{}, s.setOrphans(body.SetOrphans)
@@ -369,7 +371,7 @@ func (s *state) setTarget(c *pb.MetaSetTarget) error {
 
 func (s *state) setReplicas(c *pb.MetaSetReplicas) error {
 	g, known := groupRemover{s}.find(c.GetGroup())
-	if g.EmptyAt > 0 || (!known && (s.level < level.Seventh || c.GetGroup() == 0)) {
+	if g.Removed() || (!known && (s.level < level.Seventh || c.GetGroup() == 0)) {
 		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	}
 	if n := len(c.GetReplicas()); n == 0 || n > maxReported {

@@ -234,7 +234,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 		Memory: b.memory.Budget, Lineage: b.lineageOf, Diverged: b.onDivergence, Replacing: b.onReplacing, Reverts: b.cluster.Reverts,
 		Comes: func(id uint64) bool {
 			g, known := b.cluster.Meta.Group(id)
-			return known && g.EmptyAt == 0 && g.Hosts(b.cluster.Self.Node) && b.cluster.Host.IsOpening(id)
+			return known && !g.Removed() && g.Hosts(b.cluster.Self.Node) && b.cluster.Host.IsOpening(id)
 		},
 	}, b.server)
 	if err != nil {

@@ -9,9 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/capture"
-	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/security"
-	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
 
 // assembleCapture makes this node's replicas available to backups. It returns two functions for taking a backup from this node. The first
@@ -37,14 +35,10 @@ func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc)
 	return separately, together
 }
 
-// queueGroupIDs lists the groups that a backup waits for. An unused group takes part only while it has a leader.
+// queueGroupIDs lists the groups that a backup waits for.
 func (b *builder) queueGroupIDs() (ids []uint64) {
-	m, leaders := b.cluster.Meta, view.LeaderCache{View: b.view}
-	inUse := m.GroupsInUse()
-	for _, g := range m.Groups() {
-		if g.Size == m.Replicas() || slices.ContainsFunc(inUse, func(u meta.GroupInfo) bool { return u.ID == g.ID }) || leaders.Leader(g.ID) != "" {
-			ids = append(ids, g.ID)
-		}
+	for _, g := range b.cluster.Meta.RequiredGroups() {
+		ids = append(ids, g.ID)
 	}
 	return ids
 }

@@ -169,6 +169,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		CannotSend: b.view.CannotSendTo,
 		AnyGroup:   b.view.AnyLedGroup,
 		Unlisted:   b.view.Unlisted,
+		Current:    b.cluster.Meta.Current,
 		Caller:     adapt.Caller,
 		OnLoss:     losses.report,
 		Match:      management.MatchMessages,

@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -143,6 +144,82 @@ func TestAQueueSurvivesARevertToBeforeTheRemovalOfItsGroup(t *testing.T) {
 			})
 		})
 	}
+}
+
+// removeSourceOfMove moves "q" out of a group on n1 and n2, and waits until that group is deleted. It returns the group's ID, and the disks
+// from before the move.
+func (c *Cluster) removeSourceOfMove(t *testing.T) (source uint64, copies map[*Machine]*disk) {
+	m := c.Machines[2]
+	mustCall(t, m, http.MethodPut, "/api/warren/nodes/n3/maintenance", "", http.StatusNoContent, nil) // keeps the replicas off n3
+	p := c.Publisher("p", c.Machines[0])
+	p.fillQueue("other", withReplicas(1), "1") // its group becomes the target
+	p.fillQueue("q", withReplicas(2), "1", "2")
+	p.Abort()
+	mustCall(t, m, http.MethodDelete, "/api/warren/nodes/n3/maintenance", "", http.StatusNoContent, nil)
+	time.Sleep(5 * time.Second)
+	for _, g := range c.Machines[1].Node().Replicas() {
+		source = max(source, g.Status().ID)
+	}
+	copies = c.copyAllDisks()
+	moveByRequest(t, c, "q", `{"node":"n1","replicas":1}`)
+	c.Await(time.Minute, "the source is deleted", func() bool { return len(c.Machines[1].Node().Replicas()) == defaultGroups })
+	time.Sleep(5 * time.Second)
+	return source, copies
+}
+
+// setStable changes a number in the stable store of a stopped node's replica.
+func (m *Machine) setStable(group uint64, key, value string) (old string) {
+	values := m.disk.stores[fmt.Sprint("group ", group)].values
+	old, values[key] = string(values[key]), []byte(value)
+	return old
+}
+
+// Both replicas of a removed group go back in time, and one of them stays closed while its node runs.
+func TestNoReplicaOfARemovedGroupIsDeletedWhileOneIsClosed(t *testing.T) {
+	for name, key := range map[string]string{"it does not open": "Origin", "it is corrupt": "Leaving"} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				source, copies := c.removeSourceOfMove(t)
+				closed := c.Machines[1]
+				for _, m := range c.Machines[:2] {
+					m.Kill()
+					m.replaceDisk(copies[m])
+				}
+				old := closed.setStable(source, key, "1")
+				c.Machines[0].Start()
+				closed.Start()
+				time.Sleep(2 * time.Minute)
+				closed.Stop()
+				if closed.setStable(source, key, cmp.Or(old, "0")) != "1" {
+					t.Error("the closed replica was deleted")
+				}
+				closed.Start()
+				c.awaitMessages(t, c.Machines[2], "q", "1 2")
+			})
+		})
+	}
+}
+
+// The meta group and n2 go back to before the removal. Node n1 has deleted its replica, and the one on n2 does not open at first.
+func TestAGroupIsNotRecreatedOverAClosedReplica(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		source, copies := c.removeSourceOfMove(t)
+		closed := c.Machines[1]
+		closed.Kill()
+		closed.replaceDisk(copies[closed])
+		closed.setStable(source, "Origin", "1")
+		for _, m := range []*Machine{c.Machines[0], c.Machines[2]} {
+			m.Stop()
+			m.disk.stores["meta"] = copies[m].stores["meta"]
+		}
+		c.Start()
+		time.Sleep(2 * time.Minute)
+		c.Machines[0].Stop()
+		if epoch := c.Machines[0].setStable(source, "Life", "0"); cmp.Or(epoch, "0") != "0" {
+			t.Errorf("the group was recovered without the intact replica, in epoch %s", epoch)
+		}
+		c.Machines[0].Start()
+	})
 }
 
 func TestAnUnlistedGroupWithAnOrphanIsListedAgain(t *testing.T) {

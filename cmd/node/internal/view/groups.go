@@ -26,7 +26,7 @@ func (v *View) Replicas(id uint64) []string {
 // RecoveryEpoch describes the latest forced recovery of a group.
 func (v *View) RecoveryEpoch(id uint64) group.RecoveryEpoch {
 	g, _ := v.c.Meta.Group(id)
-	return group.RecoveryEpoch{Number: g.Life, Heir: g.Heir, Empty: g.Empty, Stamp: g.RecoveryStamp, Removed: g.EmptyAt > 0}
+	return group.RecoveryEpoch{Number: g.Life, Heir: g.Heir, Empty: g.Empty, Stamp: g.RecoveryStamp}
 }
 
 // CanRebuild reports whether a group's other replicas are healthy enough to rebuild the local replica.
@@ -85,7 +85,7 @@ func (v *View) leaderOf(group uint64) string {
 // Unlisted implements edge.Config.Unlisted.
 func (v *View) Unlisted(id uint64) (unlisted, empty bool) {
 	g, _ := v.c.Meta.Group(id)
-	return g.Unlisted, g.EmptyAt > 0
+	return g.Unlisted, g.Removed()
 }
 
 // AnyLedGroup returns a queue group of the default size that has a leader. It prefers groups led by this node.

@@ -1,4 +1,5 @@
-package meta
+// Package transport supplies defaults for the optional methods of the meta group's Raft transport.
+package transport
 
 import (
 	"sync/atomic"
@@ -9,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/internal/optional"
 )
 
-// completeTransport is everything that this package calls on its transport. peer.Transport documents the methods. Raft gets
-// Config.Transport itself, because it looks for optional methods of its own.
-type completeTransport interface {
+// Complete is everything that the meta group calls on its transport. peer.Transport documents the methods. Raft gets
+// the original transport, because it looks for optional methods of its own.
+type Complete interface {
 	raft.Transport
 	attacher
 	leaderReporter
@@ -19,7 +20,7 @@ type completeTransport interface {
 	commitStreamer
 }
 
-var _ completeTransport = (*peer.Transport)(nil)
+var _ Complete = (*peer.Transport)(nil)
 
 // Another implementation of raft.Transport may have any of these parts.
 type (
@@ -33,7 +34,8 @@ type (
 	}
 )
 
-func adaptTransport(t raft.Transport, r *atomic.Pointer[raft.Raft]) completeTransport {
+// Adapt adds the methods that t lacks.
+func Adapt(t raft.Transport, r *atomic.Pointer[raft.Raft]) Complete {
 	none := transportDefaults{r}
 	return &adaptedTransport{
 		t, optional.Or[attacher](t, none), optional.Or[leaderReporter](t, none), optional.Or[earlySender](t, none),
