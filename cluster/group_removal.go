@@ -167,7 +167,7 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	if err := r.Stable(info.ID).SetUint64(keyRemoved, 1); err != nil {
 		return err
 	}
-	err := replica.Delete()
+	err := group.Delete(replica)
 	g.without[info.ID] = err == nil
 	return err
 }

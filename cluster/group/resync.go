@@ -140,8 +140,8 @@ func (h *Host) Discard(id uint64) error {
 	return h.beginDiscard(id, nil, &discardState{})
 }
 
-// Delete is like Host.Discard, but needs no leader's permission. The caller must have checked that nothing needs this replica's data.
-func (g *Group) Delete() error {
+// Delete is like Host.Discard, but needs no permission from a leader. The caller must have checked that nothing needs the data of g.
+func Delete(g *Group) error {
 	if err := g.stable.SetUint64(keyDiscardStep, stepRemoved); err != nil {
 		return err
 	}
