@@ -81,6 +81,10 @@ func (s *State) applyFreeze(c Freeze) Result {
 	if c.Epoch <= before.Epoch {
 		return Result{Status: Stale}
 	}
+	for id, r := range s.relocations { // a copy from the other cluster can put other messages under the numbers in the notes
+		r.Notes = ""
+		s.relocations[id] = r
+	}
 	newCopy := c.CopyEpoch > before.Epoch
 	s.freeze = FreezeState{Epoch: c.Epoch, Frozen: c.Frozen, Damaged: before.Damaged && c.Frozen && !newCopy}
 	if newCopy {

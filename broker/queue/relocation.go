@@ -42,7 +42,7 @@ type Relocation struct {
 	Phase  Phase
 	// Partial is set while the copy lacks its last round. It is never set for a copy that was opened below level 7.
 	Partial bool
-	// Notes are those of the latest Hold, until the step Serve. They travel with the last round of the copy.
+	// Notes are those of the latest Hold, until the step Serve, a Renew or a Freeze. They travel with the last round of the copy.
 	Notes string
 
 	// From level 7.

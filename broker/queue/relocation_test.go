@@ -222,6 +222,27 @@ func TestTheNotesOfAHoldLastUntilTheQueueIsServedOrRenumbered(t *testing.T) {
 	}
 }
 
+// A group that has missed the freeze applies only the thaw.
+func TestAFreezeOrAThawClearsTheNotesOfAHold(t *testing.T) {
+	for _, frozen := range []bool{true, false} {
+		m := newTestMoveAt(t, level.Seventh)
+		m.from.do(Relocate{Queue: m.id, Number: m.number, Step: Hold, Notes: "notes"})
+		m.round(math.MaxUint64)
+		m.must(m.to, Arrive)
+		for _, g := range []*siteGroup{m.from, m.to} {
+			want, _ := g.state.Relocation(m.id)
+			if want.Notes == "" {
+				t.Fatalf("no notes in phase %v", want.Phase)
+			}
+			want.Notes = ""
+			g.do(Freeze{Epoch: g.state.FreezeState().Epoch + 1, Frozen: frozen})
+			if got, _ := g.state.Relocation(m.id); got != want {
+				t.Errorf("frozen %v: the record is %+v, want %+v", frozen, got, want)
+			}
+		}
+	}
+}
+
 func TestClaimsLossesAndExcessMoveWithTheQueue(t *testing.T) {
 	m := newTestMove(t)
 	m.round(math.MaxUint64)
