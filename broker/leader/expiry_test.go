@@ -125,6 +125,34 @@ func TestExpiryWaitsBrieflyForTheLease(t *testing.T) {
 	})
 }
 
+func TestExpiryWaitsBrieflyForALeaseThatEndsJustBeforeSending(t *testing.T) {
+	for name, s := range map[string]queue.Settings{"TTL of the message": {}, "TTL of the queue": {MessageTTL: limit(0)}} {
+		subtest(t, name, func(t *testing.T) {
+			log := &slowLog{}
+			r := newRig(t, leader.Config{Log: log})
+			r.configure(s)
+			_, o := r.connect("a", subscription(1, consumer(10)))
+			want(t, "subscribed", o.take(), "1:subscribed <nil>")
+			r.publish("1") // commits a mark that covers the later messages
+			want(t, "with a lease", o.take(), "1:1")
+			sendDuringLapse := func(body string, lapse time.Duration) {
+				asked := 0
+				log.leased(func() bool { asked++; return asked == 1 })
+				r.send(withTTL(body, 0))
+				time.Sleep(lapse)
+				want(t, "no lease", o.take())
+				log.leased(nil)
+				time.Sleep(100 * time.Millisecond)
+			}
+			sendDuringLapse("2", 500*time.Millisecond)
+			want(t, "after a short lapse", o.take(), "1:2")
+			sendDuringLapse("3", 3*time.Second)
+			want(t, "after a long lapse", o.take())
+			r.wantMessages(2)
+		})
+	}
+}
+
 // An unacknowledged message does not expire until it is requeued.
 func TestUnackedMessagesExpireWhenRequeued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

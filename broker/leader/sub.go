@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
@@ -215,7 +214,7 @@ func (s *sub) sendDeferred(event Event) {
 // takeBack makes a message ready again instead of sending it. It is called when the Raft lease is lost, because another leader may already
 // have delivered the message to a different consumer.
 func (s *sub) takeBack(seq uint64) {
-	s.q.msgs.Settle(&s.Holder, seq, control.Unseen)
+	tracker.TakeBack(s.q.msgs, &s.Holder, seq)
 	s.q.ScheduleIn(leaseRetry)
 }
 
@@ -225,7 +224,6 @@ func (s *sub) withhold(list []Delivery) {
 		s.takeBack(list[i].Seq)
 		s.Refund(&list[i].Message)
 	}
-	s.q.msgs.Stalled = true
 }
 
 // deactivate ends the deliveries to s.

@@ -27,6 +27,7 @@ const (
 // at that time, it is added to the heap.
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
+	unsent  bool   // TakeBack is running
 	fresh   uint64 // only messages from this sequence number on get ExpiryGrace; earlier ones already had a chance to be delivered
 	resumed int64  // when the pause of the queue's move ended, in Unix nanoseconds, or 0
 	scanned uint64 // sequence number up to which messages have been checked for a per-message TTL

@@ -236,11 +236,11 @@ func (q *Queue) makeReady(ranges []queue.Range) {
 	now := q.env.Now().UnixNano()
 	for it := range q.env.Store.Live(q.id, ranges) {
 		if deadline := it.Deadline.UnixNano(); !it.Deadline.IsZero() && q.expiry.overdue(it.Seq, deadline, now, false) {
-			if q.over(it.Seq, deadline, now, false) {
+			if q.over(it.Seq, deadline, now, q.expiry.unsent) {
 				q.discard(control.Expired, it)
 				continue
 			}
-			q.expiry.own.Push(ttlEntry{min(deadline, now), it.Seq}) // expiry is paused, and Expire may have passed the message already
+			q.expiry.own.Push(ttlEntry{min(deadline, now), it.Seq}) // it cannot expire yet, and Expire may have passed the message already
 		}
 		q.PutBack(it.Seq, it.Priority)
 	}

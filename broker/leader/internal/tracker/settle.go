@@ -96,6 +96,13 @@ func (q *Queue) CountsReturns() bool {
 	return q.settings.Counting == queue.CountReturns || (q.settings.Counting == queue.CountByDefault && q.env.CountReturns)
 }
 
+// TakeBack makes a message ready again whose delivery was not sent. Its consumer is still waiting, so the message gets ExpiryGrace.
+func TakeBack(q *Queue, by *Holder, seq uint64) {
+	q.Stalled, q.expiry.unsent, q.expiry.fresh = true, true, min(q.expiry.fresh, seq)
+	q.Settle(by, seq, control.Unseen)
+	q.expiry.unsent = false
+}
+
 // unseen requeues a message that never reached a client. That needs no log entry.
 func (q *Queue) unseen(seq uint64, h unackedMessage) {
 	if q.hasPriorities && seq > q.Mark.overtaken { // later messages of the same priority may have been delivered already, so flag all up to seq as redelivered
