@@ -39,9 +39,7 @@ type reservation struct {
 
 // reserve measures the queue with its headers, and records its size unless it is small.
 func (r *reservation) reserve(ctx context.Context) {
-	measuring, cancel := context.WithTimeout(ctx, measureWait)
-	defer cancel()
-	r.size, _ = r.admin.Space.QueueBytes(measuring, r.queue.ID) // without a response, the first round supplies the size of the bodies
+	r.size, _ = r.admin.Space.QueueBytes(ctx, r.queue.ID) // without a response, the first round supplies the size of the bodies
 	if r.lacking = r.size; r.size <= uncheckedBytes {
 		r.reported = time.Now()
 	}
@@ -62,6 +60,9 @@ func (r *reservation) spend(ctx context.Context, bytes uint64) error {
 		r.report(ctx)
 		err := r.check(ctx)
 		if err != nil && wait.Sleep(ctx, measureDelay) { // the latest writes, also those of other moves, may have been counted twice
+			if size, ok := r.admin.Space.QueueBytes(ctx, r.queue.ID); ok { // consumers may have shortened the queue
+				r.size, r.lacking = size, max(bytes, min(r.lacking, size))
+			}
 			r.measured = r.written
 			err = r.check(ctx)
 		}

@@ -2,6 +2,7 @@ package queuemove
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
@@ -116,7 +118,44 @@ func TestTheSampleOfHeadersCoversTheWholeQueue(t *testing.T) {
 		}
 		return page, nil
 	}}
-	if bytes, ok := s.propertyBytes(t.Context(), 1, messages, false); !ok || bytes != 1000*messages/2 {
-		t.Errorf("%d bytes of properties, %v", bytes, ok)
+	if bytes := s.propertyBytes(t.Context(), 1, messages, false); bytes != 1000*messages/2 {
+		t.Errorf("%d bytes of properties", bytes)
 	}
+}
+
+func TestAQueueThatHasShrunkSinceItsReservationIsMeasuredAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newOneDisk(t, 1000*mib, 100*mib)
+		r := d.begin(t, "a")
+		d.estimate = 50 * mib
+		if err := d.copy(t.Context(), r, 50); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestAnUnreadableMessageEndsTheSampleOfHeaders(t *testing.T) {
+	for readable, want := range []uint64{assumedProperties, 1000} {
+		s := Survey{Browse: func(_ context.Context, _ queue.ID, b leader.Browse, _ string) (leader.BrowsePage, error) {
+			if b.After >= uint64(readable) {
+				return leader.BrowsePage{}, errors.New("corrupt")
+			}
+			m := leader.Browsed{Number: 1}
+			m.Message.Properties = make([]byte, 1000)
+			return leader.BrowsePage{Messages: []leader.Browsed{m}}, nil
+		}}
+		if bytes := s.propertyBytes(t.Context(), 1, 100, false); bytes != 100*want {
+			t.Errorf("with %d readable messages: %d bytes of properties, want %d", readable, bytes, 100*want)
+		}
+	}
+}
+
+func TestMeasuringAQueueHasATimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := Survey{Peers: nodequery.Client{Broadcast: func(ctx context.Context, _ []byte) [][]byte { <-ctx.Done(); return nil }}}
+		began := time.Now()
+		if _, ok := s.QueueBytes(t.Context(), 1); ok || time.Since(began) != measureWait {
+			t.Errorf("the result is %v after %v", ok, time.Since(began))
+		}
+	})
 }

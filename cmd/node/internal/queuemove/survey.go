@@ -11,6 +11,8 @@ import (
 const (
 	// messageOverhead estimates the stored bytes of a message besides its body and its properties.
 	messageOverhead = 128
+	// assumedProperties is the size of a message's properties if none can be read.
+	assumedProperties = 256
 	// The properties are measured in sampleLength messages at each of samplePlaces, or in fewer once sampleBytes have been read.
 	samplePlaces, sampleLength, sampleBytes = 16, 4, 32 << 20
 	// marginBytes stays free above a node's limit, because its log grows by segments of 32 MiB, and a copy checks only now and then.
@@ -25,28 +27,28 @@ type Survey struct {
 
 // QueueBytes implements Space. The statistics lack the size of scheduled messages, so it takes them to be as large as the others.
 func (s Survey) QueueBytes(ctx context.Context, id queue.ID) (bytes uint64, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, measureWait) // Browse retries until ctx ends
+	defer cancel()
 	for _, response := range s.Peers.Query(ctx, nodequery.Request{Kind: nodequery.Queues, Queues: []queue.ID{id}}) {
 		for i := range response.Queues {
 			q := &response.Queues[i]
 			bodies, messages := q.Bytes+q.DeadBytes, q.Ready+q.Unacked+q.DeadLetters
-			queued, known := s.propertyBytes(ctx, id, q.Ready+q.Unacked, false)
-			dead, deadKnown := s.propertyBytes(ctx, id, q.DeadLetters, true)
-			size := bodies + queued + dead
+			size := bodies + s.propertyBytes(ctx, id, q.Ready+q.Unacked, false) + s.propertyBytes(ctx, id, q.DeadLetters, true)
 			size += size/max(messages, 1)*q.Scheduled + (messages+q.Scheduled)*messageOverhead
-			bytes, ok = max(bytes, size), ok || (known && deadKnown)
+			bytes, ok = max(bytes, size), true
 		}
 	}
 	return bytes, ok
 }
 
 // propertyBytes estimates the size of the properties and headers of a queue's messages or dead letters, which no statistic has.
-func (s Survey) propertyBytes(ctx context.Context, id queue.ID, messages uint64, dead bool) (bytes uint64, ok bool) {
+func (s Survey) propertyBytes(ctx context.Context, id queue.ID, messages uint64, dead bool) (bytes uint64) {
 	var sampled, read uint64
 	b, gap := leader.Browse{Letters: dead, Limit: sampleLength}, max(messages/samplePlaces, sampleLength)-sampleLength
 	for place := 0; place < samplePlaces && sampled < messages && read < sampleBytes; place++ {
 		page, err := s.Browse(ctx, id, b, "")
-		if err != nil {
-			return 0, false
+		if err != nil { // an unreadable message must not prevent the move, and the copy checks the real sizes
+			break
 		}
 		for i := range page.Messages {
 			m := &page.Messages[i]
@@ -54,7 +56,10 @@ func (s Survey) propertyBytes(ctx context.Context, id queue.ID, messages uint64,
 			sampled, read, b.After = sampled+1, read+uint64(m.BodyBytes), m.Number+gap
 		}
 	}
-	return bytes / max(sampled, 1) * messages, true
+	if sampled == 0 {
+		return assumedProperties * messages
+	}
+	return bytes / sampled * messages
 }
 
 // SpareBytes implements Space.
