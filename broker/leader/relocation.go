@@ -26,8 +26,8 @@ import (
 // ErrRelocated means that the queue is moving or has moved to another group. The caller must look it up again.
 var ErrRelocated = errors.New("the queue is moving to another queue group")
 
-// ErrTooMuchToHandOver means that Engine.Hold has refused a queue, because its move would restart retry delays or repeat dead letters.
-var ErrTooMuchToHandOver = errors.New("the queue has too many retry delays or waiting dead letters to hand over; try again when it has fewer")
+// ErrTooMuchToHandOver means that Engine.Hold has refused a queue, because its move would repeat dead letters.
+var ErrTooMuchToHandOver = errors.New("the queue has too many waiting dead letters to hand over; try again when it has fewer")
 
 const (
 	// maxNotesBytes leaves room for the rest of the copy's last step. A retry delay takes 2 to 6 bytes.
@@ -167,6 +167,8 @@ func (h *hold) awaitQuiet() {
 	switch {
 	case q.Removed() || q.draining():
 		h.end(ErrNoQueue)
+	case h.ctx.Err() != nil && !q.holding:
+		h.end(fmt.Errorf("%w: the targets of its dead letters have not responded in time", ErrUnavailable))
 	case h.ctx.Err() != nil, q.holding && time.Since(h.began) >= quietPatience && !h.quiet():
 		h.end(fmt.Errorf("%w: a transaction, a large settlement or an operator's request keeps the queue busy", ErrUnavailable))
 	case !h.quiet():
@@ -182,10 +184,14 @@ func (h *hold) commit() {
 		h.awaitQuiet()
 		return
 	}
-	q, level := h.q, uint64(0)
-	c := queue.Relocate{Queue: q.id, Number: h.number, Step: queue.Hold, Notes: string(q.deadLetters.AppendNotes(tracker.AppendNotes(nil, q.msgs)))}
-	if q.e.log.Locked(func(s *queue.State) { level = s.Level() }); level < c.Level() {
-		c.Notes = ""
+	q, hasNotes := h.q, false
+	c := queue.Relocate{Queue: q.id, Number: h.number, Step: queue.Hold}
+	if q.e.log.Locked(func(s *queue.State) { hasNotes = s.Level() >= queue.Relocate{Notes: "any"}.Level() }); hasNotes {
+		c.Notes = string(q.deadLetters.AppendNotes(tracker.AppendNotes(nil, q.msgs)))
+	}
+	if len(c.Notes) > maxNotesBytes {
+		q.e.cfg.Logger.Warn("queue is too large to keep its retry delays in a move; they will restart", "queue", q.id, "bytes", len(c.Notes))
+		c.Notes = string(q.deadLetters.AppendNotes(tracker.AppendNotesWithoutDelays(nil, q.msgs)))
 	}
 	if len(c.Notes) > maxNotesBytes {
 		h.end(ErrTooMuchToHandOver)

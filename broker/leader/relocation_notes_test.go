@@ -145,6 +145,28 @@ func TestAMoveRepeatsNoConfirmedDeadLetter(t *testing.T) {
 	})
 }
 
+// The notes have no retry delays, and say that target 8 has dead letter 1. A second part may follow.
+func TestMalformedNotesMarkNoDeadLetterAsConfirmed(t *testing.T) {
+	const valid = "\x00\x00\x00" + "\x01\x08\x01\x01\x00"
+	for name, rest := range map[string]string{
+		"valid": "", "truncated": "\x01\x09\x01", "an endless range": "\x01\x09\x01\x01\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01",
+	} {
+		subtest(t, name, func(t *testing.T) {
+			r := newQueueWithNotes(t, overflowingAt(0))
+			r.router.later = func(leader.Dead, func(error)) {}
+			r.publish("1")
+			synctest.Wait()
+			r.commit(queue.Relocate{Queue: q1, Number: 1, Step: queue.Hold, Notes: valid + rest})
+			safe := make(chan []queue.ID, 1)
+			r.router.retryAfter(func() { r.router.later = func(d leader.Dead, _ func(error)) { safe <- d.Safe } })
+			r.returnHeld(1)
+			if got := <-safe; slices.Contains(got, 8) != (rest == "") {
+				t.Errorf("the dead letter skips the targets %v", got)
+			}
+		})
+	}
+}
+
 // awaitingEdge returns the configuration of a leader that waits for edge a until resumed is closed.
 func awaitingEdge(resumed chan struct{}) leader.Config {
 	return leader.Config{

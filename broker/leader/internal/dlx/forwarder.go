@@ -96,8 +96,8 @@ type Forwarder struct {
 	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
 	warned      time.Time                   // when a failure was last logged
 	former      *queue.Settings             // the settings before the dead-letter exchange was removed, or nil
-	sent        map[uint64][]queue.ID       // the targets that have each message that was sent and is in no retry queue
-	inherited   backlog                     // from the notes of a move: the messages that have not been sent since
+	sent        map[uint64][]queue.ID       // by message number, the targets that have confirmed it; excludes messages in retry queues
+	inherited   backlog                     // confirmations from before a move; a message is removed when this leader first sends it
 }
 
 // attempt is one dead-lettered message with its retry state.

@@ -46,14 +46,22 @@ func (f *Forwarder) AppendNotes(dst []byte) []byte {
 	return dst
 }
 
-// ReadNotes applies the result of AppendNotes to a queue that has arrived, and has forwarded nothing yet.
+// ReadNotes applies the result of AppendNotes to a queue that has arrived, and has forwarded nothing yet. Malformed notes have no effect.
 func (f *Forwarder) ReadNotes(r *varint.Reader) {
+	var newest uint64
+	f.env.Store.With(f.id, func(sq *queue.Queue) { newest = sq.LastDeadLetter() })
 	for r.Len() > 0 {
 		safe, last := varint.ReadList(r, 1, func(r *varint.Reader) queue.ID { return queue.ID(r.Uvarint()) }), uint64(0)
 		for range r.Count(2) {
 			first := last + r.Uvarint()
-			last = first + r.Uvarint()
+			if last = first + r.Uvarint(); last < first || last > newest {
+				r.Fail()
+				break
+			}
 			f.inherited.addRange(first, last, safe)
 		}
+	}
+	if r.Failed() {
+		f.inherited = backlog{}
 	}
 }

@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"cmp"
 	"encoding/binary"
 	"time"
 
@@ -39,6 +40,11 @@ func AppendNotes(dst []byte, q *Queue) []byte {
 	return append(varint.AppendUvarints(binary.AppendVarint(dst, q.Since.UnixNano()), q.expiry.fresh, count), list...)
 }
 
+// AppendNotesWithoutDelays is like AppendNotes, but since is 0. The next leader then restarts the delays, so no retry is early.
+func AppendNotesWithoutDelays(dst []byte, q *Queue) []byte {
+	return varint.AppendUvarints(dst, 0, q.expiry.fresh, 0)
+}
+
 // ReadNotes applies the result of AppendNotes to a queue that has arrived, after the edges have claimed their messages.
 func ReadNotes(r *varint.Reader, q *Queue) {
 	since, fresh := r.Varint(), r.Uvarint()
@@ -55,6 +61,7 @@ func ReadNotes(r *varint.Reader, q *Queue) {
 		}
 	}
 	if !r.Failed() {
-		q.Since, q.expiry.fresh, q.expiry.resumed = time.Unix(0, since), fresh, q.env.Now().UnixNano()
+		q.Since = time.Unix(0, cmp.Or(since, q.Since.UnixNano()))
+		q.expiry.fresh, q.expiry.resumed = fresh, q.env.Now().UnixNano()
 	}
 }

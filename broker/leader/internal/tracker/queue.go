@@ -74,7 +74,7 @@ type Queue struct {
 	// consumer, the length limit is suspended, and new messages may outlive their TTL by ExpiryGrace.
 	Stalled bool
 	Excess  *Excess   // nil for most queues
-	Since   time.Time // from when the retry delays are known: Env.Since, or another time if the queue has moved here
+	Since   time.Time // retry delays that began after this time are known; it is Env.Since unless the queue has moved here
 
 	env        *Env
 	host       Host
