@@ -167,10 +167,8 @@ func (h *hold) awaitQuiet() {
 	switch {
 	case q.Removed() || q.draining():
 		h.end(ErrNoQueue)
-	case h.ctx.Err() != nil && !q.holding:
-		h.end(fmt.Errorf("%w: the targets of its dead letters have not responded in time", ErrUnavailable))
 	case h.ctx.Err() != nil, q.holding && time.Since(h.began) >= quietPatience && !h.quiet():
-		h.end(fmt.Errorf("%w: a transaction, a large settlement or an operator's request keeps the queue busy", ErrUnavailable))
+		h.end(fmt.Errorf("%w: a dead letter in flight, a transaction, a large settlement or an operator's request keeps the queue busy", ErrUnavailable))
 	case !h.quiet():
 		e.loop.At(&loop.Timer{Do: h.awaitQuiet}, time.Now().Add(relocationPoll))
 	default:

@@ -1,6 +1,7 @@
 package queuemove
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -56,10 +57,7 @@ func (s Survey) propertyBytes(ctx context.Context, id queue.ID, messages uint64,
 			sampled, read, b.After = sampled+1, read+uint64(m.BodyBytes), m.Number+gap
 		}
 	}
-	if sampled == 0 {
-		return assumedProperties * messages
-	}
-	return bytes / sampled * messages
+	return cmp.Or(bytes/max(sampled, 1), assumedProperties) * messages
 }
 
 // SpareBytes implements Space.
