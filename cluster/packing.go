@@ -50,18 +50,17 @@ func (d *Definitions) packed(candidates, ledHere []uint64, groups []meta.GroupIn
 	})
 }
 
-// unreserved omits the groups that are meant for other queues: those with a pinned or separated queue, and those with added replicas. It
-// keeps them if there is no other candidate.
-func (d *Definitions) unreserved(candidates []uint64, groups []meta.GroupInfo) (free []uint64) {
+// unreserved omits the groups with a pinned or separated queue, unless their leader has no other candidate.
+func (d *Definitions) unreserved(candidates []uint64, groups []meta.GroupInfo) []uint64 {
+	reserved, hasFree := make(map[uint64]string), make(map[string]bool)
 	d.View(func(t *topology.Topology) {
 		for _, g := range groups {
-			if slices.Contains(candidates, g.ID) && !t.Reserved(g.ID) && len(g.Target) <= g.Size {
-				free = append(free, g.ID)
+			if t.Reserved(g.ID) {
+				reserved[g.ID] = g.Preferred
+			} else if slices.Contains(candidates, g.ID) {
+				hasFree[g.Preferred] = true
 			}
 		}
 	})
-	if len(free) == 0 {
-		return candidates
-	}
-	return free
+	return slices.DeleteFunc(slices.Clone(candidates), func(g uint64) bool { return reserved[g] != "" && hasFree[reserved[g]] })
 }

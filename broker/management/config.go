@@ -143,8 +143,9 @@ type Config struct {
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
 	Removals    *removal.Record  // this node's record of recent removals; optional
-	// ExportedReplicas returns a function for one export, which gives the field "replicas" of a queue. It is optional.
-	ExportedReplicas func() func(*topology.Topology, *topology.Queue) int
+	// ExportedReplicas returns a function for one export, which gives a queue's replica count, or 0 if it has none. An ordinary export
+	// omits a count that the cluster's default implies. ExportedReplicas is optional.
+	ExportedReplicas func() func(*topology.Topology, *topology.Queue) (count int, implied bool)
 	// Unreplicated serves the backups of a fenced cluster's unreplicated messages. It is optional.
 	Unreplicated UnreplicatedFunc
 	// Engines returns this node's running engines by group, for message searches. It is optional.

@@ -162,7 +162,7 @@ func (s *rebalanceAPI) rebalance(r *http.Request, x moves.Selection, background 
 		return rebalanceJSON{}, err
 	}
 	s.audit.Record(r, "queues.rebalance", "type", x.Kind, "vhosts", x.VHosts, "queues", x.Queues)
-	request := moveplan.Spread{Selects: x.Selects, Leaders: targets}
+	request := moveplan.Spread{Selects: x.Selects, Leaders: targets, Tried: map[uint64]bool{}}
 	if request.Deadline, _ = waiting.Deadline(); background && s.spreader != nil {
 		defer s.spreader.KeepSpreading(request)
 	}

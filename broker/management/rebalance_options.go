@@ -42,7 +42,7 @@ func (s *rebalanceAPI) preview(ctx context.Context, x moves.Selection) (rebalanc
 	}
 	targets := s.queues.PreviewLeaders(loads, x.IsEverything())
 	report := s.rebalanceReport(s.queueGroups.groupStatuses(s.queueGroups.clusterViews(ctx)), loads, targets)
-	s.spread(ctx, moveplan.Spread{Selects: x.Selects, Leaders: targets, DryRun: true, Unpinned: x.IsEverything()}, &report)
+	s.spread(ctx, moveplan.Spread{Selects: x.Selects, Leaders: targets, Tried: map[uint64]bool{}, DryRun: true, Unpinned: x.IsEverything()}, &report)
 	for i, p := range report.Pending {
 		if p.Target != "" {
 			report.shift(p.Leader, p.Target, p.Queues)

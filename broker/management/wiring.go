@@ -59,11 +59,11 @@ func (s *Server) assemble() []api.Route {
 	s.links = &links.API{Defs: defs, Audit: s.audit, Peers: peers, Workers: cfg.Workers, Params: params}
 	exporter := &transfer.Export{
 		Defs: defs, Version: cfg.Version, RabbitMQVersion: cfg.RabbitMQVersion, Users: users,
-		Permissions: permissions, Globals: globals, Replicas: cfg.ExportedReplicas,
+		Permissions: permissions, Globals: globals, Replicas: cfg.ExportedReplicas, Nodes: cfg.Nodes,
 	}
 	s.importer = &transfer.Import{
 		Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords,
-		MaxBodyBytes: cfg.MaxBodyBytes, Memory: s.gate.Memory, Logger: cfg.Logger, Nodes: cfg.Nodes,
+		MaxBodyBytes: cfg.MaxBodyBytes, Memory: s.gate.Memory, Logger: cfg.Logger, Nodes: cfg.Nodes, Replicas: cfg.ExportedReplicas,
 	}
 	s.queues = &queueAPI{
 		defs: defs, audit: s.audit, peers: peers, placeOf: cfg.Queues.Place, timeout: cfg.Timeout,

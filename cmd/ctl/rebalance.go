@@ -177,8 +177,9 @@ func (r *rebalanced) notes() (notes []string) {
 		notes = slices.Insert(notes, 0, "Before: "+strings.Join(before, ", ")+".")
 	}
 	if r.Complete && len(counts) > 0 && slices.Max(counts)-slices.Min(counts) > 1 {
-		notes = append(notes, fmt.Sprintf("The counts differ because some queues move only in whole groups, such as streams and pinned queues. "+
-			"The largest group has %d of these queues.", r.LargestGroup))
+		notes = append(notes, fmt.Sprintf("The counts differ because some queues can move only with their group: streams, pinned queues, "+
+			"and queues that were separated because of their load. Other queues cannot move while the cluster is a standby, is fenced or is below level 6, "+
+			"or to a group with a replica on an unavailable node. The largest group has %d of the selected queues.", r.LargestGroup))
 	}
 	return notes
 }

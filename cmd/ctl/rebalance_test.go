@@ -32,7 +32,8 @@ func TestRebalanceReportsItsOutcome(t *testing.T) {
 		code         int
 		want         []string
 	}{
-		{"all", `"complete":true`, 0, []string{"│ n1        │ 10 ", "Before: n1 18, n2 0, n3 0.", "Node n3 is not eligible to lead: drained.", "The largest group has 5"}},
+		{"all", `"complete":true`, 0, []string{"│ n1        │ 10 ", "Before: n1 18, n2 0, n3 0.", "Node n3 is not eligible to lead: drained.", "The largest group has 5",
+			"standby", "below level 6", "unavailable node"}},
 		{"all --formatter json", `"complete":true`, 0, []string{`"Node name":"n1","Number of quorum queues":10,"queues_before":18`}},
 		{"stream --vhost-pattern ^v --queue-pattern q$", `"complete":true`, 0, []string{`{"queue_pattern":"q$","type":"stream","vhost_pattern":"^v"}`}},
 		{"all --queue-pattern (", `"complete":true`, exitUsage, []string{"--queue-pattern: "}},

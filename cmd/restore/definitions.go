@@ -60,10 +60,15 @@ func parseLists(file map[string]json.RawMessage, prefix string) ([]definition, e
 	return all, nil
 }
 
-func encodeDefinitions(all []definition) ([]byte, error) {
-	file := make(map[string][]map[string]any)
+// encodeDefinitions returns a file to import. nodes is export.nodes.
+func encodeDefinitions(all []definition, nodes int64) ([]byte, error) {
+	file := make(map[string]any)
+	if nodes > 0 {
+		file["exact"] = map[string]int64{"nodes": nodes}
+	}
 	for _, d := range all {
-		file[d.list] = append(file[d.list], definitions.EscapeNames(d.fields))
+		list, _ := file[d.list].([]any)
+		file[d.list] = append(list, definitions.EscapeNames(d.fields))
 	}
 	return json.Marshal(file)
 }

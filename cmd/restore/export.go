@@ -16,6 +16,7 @@ type export struct {
 	definitions []definition
 	exclusive   []definition // exclusive queues and their bindings
 	exact       bool         // true if argument types and binding order are included; earlier releases omit both
+	nodes       int64        // the size of the exported cluster if it is less than 3, and otherwise 0
 }
 
 func parseExport(text []byte) (e export, err error) {
@@ -26,6 +27,11 @@ func parseExport(text []byte) (e export, err error) {
 	e.exact = file["exact"] != nil
 	if e.exact {
 		if err := json.Unmarshal(file["exact"], &extra); err != nil {
+			return e, err
+		}
+	}
+	if extra["nodes"] != nil {
+		if err := json.Unmarshal(extra["nodes"], &e.nodes); err != nil {
 			return e, err
 		}
 	}

@@ -19,7 +19,7 @@ var ErrLimit = errors.New("the backup exceeds a limit of the cluster")
 func (p *plan) checkLimits(c cluster) error {
 	before, after := p.imports()
 	for _, list := range [][]definition{before, after} {
-		file, err := encodeDefinitions(list)
+		file, err := encodeDefinitions(list, c.savedNodes)
 		if err != nil {
 			return err
 		}

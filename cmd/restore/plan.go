@@ -32,6 +32,7 @@ type cluster struct {
 	queues                    map[restore.Name]restore.Status // status of the queues being restored
 	defaultUser, defaultVHost string
 	maxImportBytes            int64
+	savedNodes                int64                    // export.nodes of the backup
 	limits                    map[string]restore.Limit // keyed by object kind, such as "queues"
 }
 
@@ -125,6 +126,9 @@ func (p *planner) addInside(d definition) {
 		p.delete(name)
 	case !p.opts.Overwrite && !p.isUnusedDefault(d) && !(isLogin && p.resuming && p.opts.User == p.cluster.defaultUser):
 		p.conflicts = append(p.conflicts, fmt.Sprintf("%v has a different definition", d))
+	}
+	if has, want := old.replicas(), d.replicas(); p.opts.DryRun && 0 < has && has < want && !p.deleted[name] { // otherwise the import warns
+		p.warnings = append(p.warnings, fmt.Sprintf("the existing %v keeps its %d replica(s) instead of %d", d, has, want))
 	}
 	switch {
 	case differs && isLogin:

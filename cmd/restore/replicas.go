@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -8,13 +9,20 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// warnOfReplicas names the queues with more replicas than the cluster has nodes. It serves a dry run, which does not reach the import's
+// replicas returns a queue's replica count, or 0 if it is missing or invalid. The import reports an invalid count.
+func (d definition) replicas() int64 {
+	number, _ := d.fields["replicas"].(json.Number)
+	n, _ := number.Int64()
+	return n
+}
+
+// warnOfReplicas names the queues for which the cluster has too few nodes. It serves a dry run, which does not reach the import's
 // own warning. The link of a fail-back does not list nodes.
 func (r *run) warnOfReplicas(ctx context.Context, p *plan) error {
 	var nodes []struct{}
 	for _, d := range p.definitions {
-		count, recorded := d.fields["replicas"].(json.Number)
-		if !recorded || r.result.Appended {
+		had := min(d.replicas(), cmp.Or(r.nodes, d.replicas()))
+		if had <= 1 || r.result.Appended {
 			continue
 		}
 		if nodes == nil {
@@ -22,8 +30,8 @@ func (r *run) warnOfReplicas(ctx context.Context, p *plan) error {
 				return err
 			}
 		}
-		if n, err := count.Int64(); err == nil && n > int64(len(nodes)) { // the import reports an invalid count
-			r.Warn(fmt.Sprintf("the cluster has only %d node(s) for the %d replicas of %v; it grows when you add nodes", len(nodes), n, d))
+		if had > int64(len(nodes)) {
+			r.Warn(fmt.Sprintf("the cluster has only %d node(s) for the %d replicas of %v; the queue gets the others when you add nodes", len(nodes), d.replicas(), d))
 		}
 	}
 	return nil

@@ -111,6 +111,7 @@ type run struct {
 	scope   scope
 	queues  []restore.Queue // queues selected from the backup
 	status  map[restore.Name]restore.Status
+	nodes   int64 // export.nodes of the backup
 	result  Result
 }
 
@@ -193,7 +194,8 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 		return plan{}, err
 	}
 	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost,
-		maxImportBytes: report.MaxImportBytes, limits: report.Limits}
+		maxImportBytes: report.MaxImportBytes, limits: report.Limits, savedNodes: saved.nodes}
+	r.nodes = saved.nodes
 	text, err = r.node.Exchange(ctx, http.MethodGet, control.Path("definitions")+"?exact=true", nil, nil)
 	if err != nil {
 		return plan{}, err
@@ -368,7 +370,7 @@ func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	if len(list) == 0 {
 		return nil
 	}
-	file, err := encodeDefinitions(list)
+	file, err := encodeDefinitions(list, r.nodes)
 	if err != nil {
 		return err
 	}

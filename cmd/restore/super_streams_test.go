@@ -50,7 +50,7 @@ func TestASuperStreamsExchangeCountsTowardTheSizeOfTheSecondImport(t *testing.T)
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, err := encodeDefinitions(bindings)
+	file, err := encodeDefinitions(bindings, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

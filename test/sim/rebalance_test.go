@@ -261,3 +261,15 @@ func TestNewQueuesAvoidTheGroupOfAPinnedQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestNewQueuesJoinAGroupThatHasGrown(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		declareThrough(c, m, "old", 1)
+		mustCall(t, m, http.MethodPost, "/api/warren/replicas/grow",
+			`{"count":5,"vhost_pattern":".*","queue_pattern":".*","strategy":"all"}`, http.StatusNoContent, nil)
+		awaitReplicaCounts(t, m, "old0:5")
+		declareThrough(c, m, "new", 1)
+		awaitReplicaCounts(t, m, "new0:5 old0:5")
+	}, fiveNodes)
+}

@@ -137,6 +137,15 @@ func TestExportsAndBackupsKeepReplicaCounts(t *testing.T) {
 		}
 		awaitReplicaCounts(t, m, want)
 
+		client.Must(&wire.QueueDelete{Queue: "usual"}, &wire.QueuePurge{Queue: "lowered"}, &wire.QueuePurge{Queue: "raised"})
+		restoreNode{m: m}.must(t, http.MethodPost, "/api/definitions/%2F", `{"queues":[{"name":"usual","durable":true,"replicas":2}]}`)
+		for _, dryRun := range []bool{true, false} {
+			_, warnings, err := restoreNode{m: m}.restore(t, file, restore.Options{DryRun: dryRun, Overwrite: true})
+			if err != nil || strings.Count(warnings, "keeps its 2 replica(s) instead of 3") != 1 {
+				t.Errorf("a restore into a queue with fewer replicas (dry run: %t) reports %q, error %v", dryRun, warnings, err)
+			}
+		}
+
 		r := m.request(http.MethodPost, "/api/definitions/%2F", `{"queues":[{"name":"five","replicas":5}]}`)
 		if got := fmt.Sprint(r.Header(), r.Body); !strings.Contains(got, "only 3 node(s) for its 5 replicas") {
 			t.Errorf("the import of too many replicas reports %s", got)
@@ -150,4 +159,32 @@ func TestExportsAndBackupsKeepReplicaCounts(t *testing.T) {
 			mustCall(t, m, http.MethodPost, "/api/definitions/%2F", `{"queues":[{"name":"bad","replicas":`+count+`}]}`, http.StatusBadRequest, nil)
 		}
 	})
+}
+
+func TestABackupHasTheDefaultReplicaCount(t *testing.T) {
+	var small, large []byte
+	restoreAndWarn := func(t *testing.T, node restoreNode, file []byte, want bool) {
+		t.Helper()
+		for _, dryRun := range []bool{true, false} {
+			_, warnings, err := node.restore(t, file, restore.Options{DryRun: dryRun, Overwrite: true})
+			if err != nil || strings.Contains(warnings, "only 1 node(s)") != want {
+				t.Errorf("the restore (dry run: %t) reports %q, error %v", dryRun, warnings, err)
+			}
+		}
+	}
+	onOneNode(t, func(t *testing.T, _ *Cluster, node restoreNode, s *Script) {
+		s.fillQueue("q", nil, "1")
+		small = node.must(t, http.MethodGet, "/api/warren/backup", "")
+		restoreAndWarn(t, node, small, false)
+	})
+	directed(t, func(t *testing.T, c *Cluster) {
+		node := restoreNode{m: c.Machines[0]}
+		restoreAndWarn(t, node, small, false)
+		awaitReplicaCounts(t, node.m, "q:3")
+		if export := string(node.must(t, http.MethodGet, "/api/definitions?exact=true", "")); !strings.Contains(export, `"replicas":3`) {
+			t.Errorf("the exact export is %s", export)
+		}
+		large = node.must(t, http.MethodGet, "/api/warren/backup", "")
+	})
+	onOneNode(t, func(t *testing.T, _ *Cluster, node restoreNode, _ *Script) { restoreAndWarn(t, node, large, true) })
 }

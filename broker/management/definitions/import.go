@@ -59,6 +59,8 @@ type Config struct {
 	// NoPolicyReview omits the warnings about the effect of policies on queues. Those effects are the same in RabbitMQ.
 	NoPolicyReview bool
 	Nodes          int // the cluster's size, for warnings about replica counts; 0 if unknown
+	// Replicas gives the replica count of an existing queue, or 0. It is optional.
+	Replicas func(*topology.Topology, *topology.Queue) (count int, implied bool)
 }
 
 // importer holds the state of one import.

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -184,8 +185,11 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		args[typeArgument] = queueTypeName(kind)
 	}
 	var old *topology.Queue
+	var has int
 	i.cfg.Topology.View(func(t *topology.Topology) {
-		old = t.LiveQueue(vhost, name)
+		if old = t.LiveQueue(vhost, name); old != nil && i.cfg.Replicas != nil {
+			has, _ = i.cfg.Replicas(t, old)
+		}
 		t.Complete(&q)
 	})
 	exported := queueTypeName(e.Object["type"])
@@ -206,6 +210,9 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	i.warnOfRetries(e, &q)
 	i.warnOfJobs(e, vhost, name)
 	if old != nil {
+		if want, _ := e.Int("replicas"); has > 0 && int(want) > has {
+			i.warn(e, fmt.Sprintf("the existing queue keeps its %d replica(s) instead of %d; raise the count with move_queue --replicas, or grow for a stream", has, want))
+		}
 		i.warnOfDifference(e, topology.CheckQueueEquivalent(old, &q))
 		i.warnOfDeduplication(e, vhost, name, false)
 		return nil
@@ -243,8 +250,9 @@ func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) 
 		q.Replicas = int(count)
 	}
 	result, err := i.applyAudited(ctx, topology.DeclareQueue{Queue: q, ServerNamed: reserved(q.Name), Legacy: legacy})
-	if nodes := i.cfg.Nodes; result.Created && nodes > 0 && q.Replicas > nodes {
-		i.warn(e, fmt.Sprintf("the cluster has only %d node(s) for its %d replicas; it grows when you add nodes", nodes, q.Replicas))
+	source, _ := spec.ObjectOf(i.file.Object["exact"]).Int("nodes")
+	if nodes := i.cfg.Nodes; result.Created && nodes > 0 && min(q.Replicas, cmp.Or(int(source), maxReplicas)) > nodes {
+		i.warn(e, fmt.Sprintf("the cluster has only %d node(s) for its %d replicas; the queue gets the others when you add nodes", nodes, q.Replicas))
 	}
 	if err == nil && result.Created && paused {
 		_, err = i.cfg.Topology.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true})

@@ -19,6 +19,8 @@ type exactDefinitions struct {
 	Exact struct {
 		Queues   []any `json:"exclusive_queues,omitempty"`
 		Bindings []any `json:"exclusive_bindings,omitempty"`
+		// Nodes is set if the cluster is too small for the usual three replicas. An import into a cluster of this size loses none.
+		Nodes int `json:"nodes,omitempty"`
 	} `json:"exact"`
 	Users            []any `json:"users,omitzero"`
 	VHosts           []any `json:"vhosts,omitzero"`
@@ -38,6 +40,7 @@ type exactArguments struct {
 }
 
 func (q queueDefinition) exact() any {
+	q.Replicas = q.count
 	return struct {
 		queueDefinition
 		exactArguments
@@ -76,6 +79,9 @@ func (d DefinitionsJSON) Exact() exactDefinitions {
 		Queues: exactList(&d.Queues), Exchanges: exactList(&d.Exchanges), Bindings: exactList(&bindings),
 	}
 	e.Exact.Queues, e.Exact.Bindings = exactList(&d.exclusiveQueues), exactList(&d.exclusiveBindings)
+	if d.nodes < 3 {
+		e.Exact.Nodes = d.nodes
+	}
 	return e
 }
 

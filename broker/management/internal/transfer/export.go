@@ -28,7 +28,18 @@ type Export struct {
 	Users           *accounts.Users
 	Permissions     *accounts.Permissions
 	Globals         *parameters.Globals
-	Replicas        func() func(*topology.Topology, *topology.Queue) int // see management.Config.ExportedReplicas
+	Replicas        ReplicaCounts
+	Nodes           api.NodeSet
+}
+
+// ReplicaCounts is management.Config.ExportedReplicas. It may be nil.
+type ReplicaCounts func() func(*topology.Topology, *topology.Queue) (count int, implied bool)
+
+func (f ReplicaCounts) now() func(*topology.Topology, *topology.Queue) (int, bool) {
+	if f == nil {
+		return func(*topology.Topology, *topology.Queue) (int, bool) { return 0, false }
+	}
+	return f()
 }
 
 // Routes returns the route table.
@@ -68,7 +79,8 @@ type DefinitionsJSON struct {
 	exclusiveQueues   []queueDefinition
 	exclusiveBindings []bindingDefinition
 
-	replicas func(*topology.Topology, *topology.Queue) int
+	replicas func(*topology.Topology, *topology.Queue) (count int, implied bool)
+	nodes    int
 }
 
 type vhostDefinition struct {
@@ -102,6 +114,7 @@ type queueDefinition struct {
 	Replicas int `json:"replicas,omitempty"`
 
 	stored *topology.Queue
+	count  int // for the exact format, which never omits Replicas
 }
 
 type exchangeDefinition struct {
@@ -161,14 +174,11 @@ func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api
 }
 
 func (s *Export) emptyDefinitions() DefinitionsJSON {
-	replicas := func(*topology.Topology, *topology.Queue) int { return 0 }
-	if s.Replicas != nil {
-		replicas = s.Replicas()
-	}
 	return DefinitionsJSON{
 		RabbitVersion: s.RabbitMQVersion, RabbitMQVersion: s.RabbitMQVersion, ProductName: "Warren", ProductVersion: s.Version,
 		Parameters: []parameterDefinition{}, Policies: []parameters.PolicyJSON{},
-		Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{}, replicas: replicas,
+		Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
+		replicas: s.Replicas.now(), nodes: len(s.Nodes.Names()),
 	}
 }
 
@@ -236,7 +246,12 @@ func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 			list = &d.exclusiveQueues
 		}
 		if !topology.IsReplyQueue(q.Name) {
-			*list = append(*list, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), d.replicas(t, q), q})
+			x := queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), 0, q, 0}
+			var implied bool
+			if x.count, implied = d.replicas(t, q); !implied {
+				x.Replicas = x.count
+			}
+			*list = append(*list, x)
 		}
 	}
 	for _, x := range t.Exchanges(vhost) {

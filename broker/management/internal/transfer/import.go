@@ -33,6 +33,7 @@ type Import struct {
 	Memory       api.Memory
 	Logger       *slog.Logger
 	Nodes        api.NodeSet
+	Replicas     ReplicaCounts
 }
 
 // Routes returns the route table.
@@ -148,7 +149,7 @@ func (s *Import) Limit(r *http.Request) int64 {
 // As imports a definitions file on behalf of caller c, and audits the import. Set only the options in cfg. As adds the dependencies.
 func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, file []byte) (definitions.ImportReport, error) {
 	changes := s.Audit.BeginImport(c)
-	cfg.Topology, cfg.Users, cfg.Passwords = s.Defs.Definitions, s.Access, s.Passwords
+	cfg.Topology, cfg.Users, cfg.Passwords, cfg.Replicas = s.Defs.Definitions, s.Access, s.Passwords, s.Replicas.now()
 	cfg.Logger, cfg.Audit, cfg.User, cfg.Nodes = s.Logger, changes.Add, c.User(), len(s.Nodes.Names())
 	report, err := definitions.Import(ctx, cfg, file)
 	changes.Flush()

@@ -24,9 +24,6 @@ var decimalType = reflect.TypeFor[Decimal]()
 
 // AsDecimal converts any struct with Decimal's fields, so that package wire's decimal type is accepted without importing that package.
 func AsDecimal(v any) (Decimal, bool) {
-	if d, ok := v.(Decimal); ok {
-		return d, true
-	}
 	if r := reflect.ValueOf(v); r.IsValid() && r.Type().ConvertibleTo(decimalType) {
 		return r.Convert(decimalType).Interface().(Decimal), true
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 )
 
 // movesAtOnce is the number of active moves in the cluster at which Grower, Packer and Spreader start no more.
@@ -74,8 +75,7 @@ func (c *Config) accepts(g meta.GroupInfo) bool {
 
 // addGroup gives a node one more group of the given size than it has in groups.
 func (c *Config) addGroup(ctx context.Context, groups []meta.GroupInfo, leader string, size int) error {
-	known := slices.DeleteFunc(slices.Clone(groups), func(g meta.GroupInfo) bool { return g.Preferred != leader || g.Size != size })
-	return c.Meta.AddGroup(ctx, c.Meta.PlaceGroup(leader, size), size, len(known))
+	return c.Meta.AddGroup(ctx, c.Meta.PlaceGroup(leader, size), size, len(replicacount.LedBy(groups, leader, size)))
 }
 
 // staysPut reports whether only an operator or the Grower may move a queue.

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 )
 
 const (
@@ -164,14 +165,13 @@ func (g *Grower) short() (found []shortQueue) {
 		}
 	}
 	for _, from := range g.Meta.Groups() {
-		has := max(from.Size, len(from.Target))
 		if sizes[from.ID] == 0 || !slices.Contains(led, from.ID) {
 			continue
 		}
 		g.Meta.View(func(t *topology.Topology) {
 			for _, q := range t.QueuesIn(from.ID) {
 				s := shortQueue{attempt{q.ID, wantedSize(t, q)}, len(from.Target), q}
-				wrong := q.Replicas > 0 || (s.size > has && q.CheckMovable() == nil)
+				wrong := q.Replicas > 0 || (s.size > replicacount.OfGroup(from) && q.CheckMovable() == nil)
 				if _, waits := g.tried[s.attempt]; wrong && !waits && !q.Move().Active && nodes >= s.needs() {
 					found = append(found, s)
 				}
@@ -184,9 +184,7 @@ func (g *Grower) short() (found []shortQueue) {
 // target returns a group for q, or 0 if none is ready. It creates one if this node has none of that size.
 func (g *Grower) target(ctx context.Context, q shortQueue) (uint64, error) {
 	all := g.Meta.Groups()
-	groups := slices.DeleteFunc(slices.Clone(all), func(to meta.GroupInfo) bool {
-		return to.Size != q.size || len(to.Target) > q.size || to.Preferred != g.Self
-	})
+	groups := slices.DeleteFunc(replicacount.LedBy(all, g.Self, q.size), func(to meta.GroupInfo) bool { return len(to.Target) > q.size })
 	if len(groups) == 0 {
 		return 0, g.addGroup(ctx, all, g.Self, q.size)
 	}

@@ -89,14 +89,15 @@ func (p Packer) PlanPacking(ctx context.Context, selected func(*topology.Queue) 
 	return targets, nil
 }
 
-// Pack moves the queues to their targets; see Config.move.
+// Pack moves the queues to their targets until the deadline, and deletes those that have arrived from the map.
 func (p Packer) Pack(ctx context.Context, targets map[queue.ID]uint64, deadline time.Time) error {
-	return p.move(ctx, targets, plan.PackReason, deadline)
+	return p.move(ctx, targets, make(map[uint64]bool), plan.PackReason, deadline)
 }
 
 // move moves the queues to their targets, a few at a time, and deletes each from the map once it has arrived or no longer exists. It returns
 // the first failure, when it has tried all queues or the deadline has passed. The moves that it has started then go on.
-func (c *Config) move(ctx context.Context, targets map[queue.ID]uint64, reason string, deadline time.Time) (failure error) {
+// It adds each queue that it tries to tried, and starts no move for a queue that is already there.
+func (c *Config) move(ctx context.Context, targets map[queue.ID]uint64, tried map[uint64]bool, reason string, deadline time.Time) (failure error) {
 	var started []queue.ID
 	waiting := slices.Sorted(maps.Keys(targets))
 	for len(waiting)+len(started) > 0 && time.Now().Before(deadline) {
@@ -106,10 +107,10 @@ func (c *Config) move(ctx context.Context, targets map[queue.ID]uint64, reason s
 		}
 		for ; active < movesAtOnce && len(waiting) > 0 && time.Now().Before(deadline); active, waiting = active+1, waiting[1:] {
 			id := waiting[0]
-			if q := c.queue(id); q != nil && q.Group != targets[id] {
+			if q := c.queue(id); q != nil && q.Group != targets[id] && !tried[uint64(id)] {
 				failure = cmp.Or(failure, c.Start(ctx, id, targets[id], reason, false))
 			}
-			started = append(started, id)
+			started, tried[uint64(id)] = append(started, id), true
 		}
 		if !wait.Sleep(ctx, packPoll) {
 			return ctx.Err()

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/internal/moveplan"
 )
 
-// spreadFor is how long Run follows one plan.
-const spreadFor = 5 * time.Second
+// In the background, a Spreader follows each plan for spreadFor, and gives up after spreadLimit.
+const spreadFor, spreadLimit = 5 * time.Second, 30 * time.Minute
 
 // Spreader moves single queues to the nodes that lead too few. It does not pin them. It implements moveplan.Spreader.
 type Spreader struct {
@@ -28,9 +28,12 @@ func NewSpreader(cfg Config) *Spreader { return &Spreader{cfg, make(chan movepla
 
 // KeepSpreading implements moveplan.Spreader.
 func (s *Spreader) KeepSpreading(r moveplan.Spread) {
-	select {
-	case s.unfinished <- r:
-	default: // an equal request is already waiting
+	for {
+		select {
+		case s.unfinished <- r:
+			return
+		case <-s.unfinished: // the newer request replaces a waiting one
+		}
 	}
 }
 
@@ -41,53 +44,54 @@ func (s *Spreader) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case r := <-s.unfinished:
-			r.Deadline = time.Now().Add(spreadFor)
-			switch shares, err := s.SpreadQueues(ctx, r); {
-			case ctx.Err() != nil:
-			case err != nil:
+			if err := s.finish(ctx, r); err != nil && ctx.Err() == nil {
 				s.Logger.Warn("cannot finish the rebalance; run it again", "error", err)
-			case len(shares) > 0:
-				s.KeepSpreading(r)
 			}
 		}
 	}
 }
 
+// finish repeats a request until no queue is left to move. It yields to a newer request, and to an operator who transfers a leadership.
+func (s *Spreader) finish(ctx context.Context, r moveplan.Spread) error {
+	before, end := s.Meta.Groups(), time.Now().Add(spreadLimit)
+	transferred := func(g meta.GroupInfo) bool {
+		return g.Chosen && slices.ContainsFunc(before, func(old meta.GroupInfo) bool { return old.ID == g.ID && old.Preferred != g.Preferred })
+	}
+	for ctx.Err() == nil && len(s.unfinished) == 0 && !slices.ContainsFunc(s.Meta.Groups(), transferred) {
+		if r.Deadline = time.Now().Add(spreadFor); r.Deadline.After(end) {
+			return context.DeadlineExceeded
+		}
+		if shares, err := s.SpreadQueues(ctx, r); err != nil || len(shares) == 0 {
+			return err
+		}
+	}
+	return nil
+}
+
 // SpreadQueues implements moveplan.Spreader.
 func (s *Spreader) SpreadQueues(ctx context.Context, r moveplan.Spread) (shares []moveplan.Share, err error) {
-	if _, refusal := s.moving(); refusal != nil {
-		return nil, nil // only whole groups can move in this cluster
+	p := s.plan(r, true)
+	if r.DryRun {
+		return p.count(nil, p.targets()), nil
 	}
-	p := s.plan(r)
 	for id, g := range p.missing {
-		if !r.DryRun && slices.ContainsFunc(p.moves, func(m plan.Move) bool { return m.To == id }) {
-			err = cmp.Or(err, s.addGroup(ctx, p.known, g.Preferred, g.Size))
+		if slices.ContainsFunc(p.moves, func(m plan.Move) bool { return m.To == id }) {
+			if err := s.addGroup(ctx, p.known, g.Preferred, g.Size); err != nil {
+				return p.count(nil, p.targets()), err
+			}
 		}
 	}
-	if len(p.missing) > 0 && !r.DryRun {
-		p = s.plan(r)
-	}
-	left := make(map[queue.ID]uint64)
-	for _, m := range p.moves {
-		left[m.Queue] = m.To
-	}
-	if err == nil && !r.DryRun {
-		err = s.move(ctx, left, plan.SpreadReason, r.Deadline)
-	}
-	for _, m := range p.moves {
-		from, to := p.sources[m.Queue], p.leaders[m.To]
-		i := slices.IndexFunc(shares, func(x moveplan.Share) bool { return x.Group == from && x.To == to })
-		if i < 0 {
-			i, shares = len(shares), append(shares, moveplan.Share{Group: from, From: p.leaders[from], To: to})
-		}
-		if left[m.Queue] != 0 {
-			shares[i].Left++
-		} else {
-			shares[i].Moved++
+	// After a failure, the next plan gives the share to other queues.
+	for p = s.plan(r, false); len(p.moves) > 0; p = s.plan(r, false) {
+		left := p.targets()
+		err = s.move(ctx, left, r.Tried, plan.SpreadReason, r.Deadline)
+		if shares = p.count(shares, left); err == nil || ctx.Err() != nil || !time.Now().Before(r.Deadline) {
+			break
 		}
 	}
-	if len(left) < len(p.moves) {
-		return shares, nil // the next request tries the failed queues again
+	if active, _ := s.moving(); err != nil && (active > 0 || slices.ContainsFunc(shares, func(x moveplan.Share) bool { return x.Moved > 0 })) {
+		s.Logger.Warn("cannot move a queue to rebalance; skipping it", "error", err)
+		return shares, nil
 	}
 	return shares, err
 }
@@ -101,9 +105,41 @@ type spreadPlan struct {
 	missing map[uint64]meta.GroupInfo // groups that nodes need to take queues of some replica count, by provisional ID
 }
 
-func (s *Spreader) plan(r moveplan.Spread) *spreadPlan {
+func (p *spreadPlan) targets() map[queue.ID]uint64 {
+	targets := make(map[queue.ID]uint64)
+	for _, m := range p.moves {
+		targets[m.Queue] = m.To
+	}
+	return targets
+}
+
+// count adds the plan's outcome to the shares of earlier plans, whose remaining moves it replaces.
+func (p *spreadPlan) count(shares []moveplan.Share, left map[queue.ID]uint64) []moveplan.Share {
+	for i := range shares {
+		shares[i].Left = 0
+	}
+	for _, m := range p.moves {
+		from, to := p.sources[m.Queue], p.leaders[m.To]
+		i := slices.IndexFunc(shares, func(x moveplan.Share) bool { return x.Group == from && x.To == to })
+		if i < 0 {
+			i, shares = len(shares), append(shares, moveplan.Share{Group: from, From: p.leaders[from], To: to})
+		}
+		if left[m.Queue] != 0 {
+			shares[i].Left++
+		} else {
+			shares[i].Moved++
+		}
+	}
+	return shares
+}
+
+// plan chooses the moves. Their targets are existing groups, unless newGroups is set.
+func (s *Spreader) plan(r moveplan.Spread, newGroups bool) *spreadPlan {
 	p := &spreadPlan{
 		sources: make(map[queue.ID]uint64), leaders: make(map[uint64]string), known: s.Meta.Groups(), missing: make(map[uint64]meta.GroupInfo),
+	}
+	if _, refusal := s.moving(); refusal != nil {
+		return p // only whole groups can move in this cluster
 	}
 	nodes := slices.DeleteFunc(slices.Clone(s.Meta.Nodes()), func(n meta.Node) bool { return n.Drained || !s.Fit(n.ID) })
 	eligible := func(name string) bool {
@@ -126,7 +162,7 @@ func (s *Spreader) plan(r moveplan.Spread) *spreadPlan {
 			fits := func(g plan.Group) bool {
 				return g.Node == n.Name && g.Replicas.Count() == count && g.Replicas.Requested >= from.Replicas.Requested
 			}
-			if len(from.Queues) > 0 && !slices.ContainsFunc(groups, fits) {
+			if newGroups && len(from.Queues) > 0 && !slices.ContainsFunc(groups, fits) {
 				id := math.MaxUint64 - uint64(len(p.missing))
 				p.missing[id], p.leaders[id] = meta.GroupInfo{Preferred: n.ID, Size: count}, n.Name
 				groups = append(groups, plan.Group{ID: id, Node: n.Name, Replicas: plan.Replicas{Requested: count, Placed: min(count, len(nodes))}})
@@ -148,10 +184,10 @@ func (p *spreadPlan) addQueues(t *topology.Topology, groups []plan.Group, r move
 			m, in := q.Move(), i
 			if to := slices.IndexFunc(groups, func(g plan.Group) bool { return m.Active && g.ID == m.To }); to >= 0 {
 				if in = to; m.Reason == plan.SpreadReason {
-					p.moves = append(p.moves, plan.Move{Queue: q.ID, To: m.To})
+					p.moves, r.Tried[uint64(q.ID)] = append(p.moves, plan.Move{Queue: q.ID, To: m.To}), true
 				}
 			}
-			fixed := staysPut(q) || m.Active || m.Separated() || (m.Pinned && !r.Unpinned)
+			fixed := staysPut(q) || m.Active || r.Tried[uint64(q.ID)] || m.Separated() || (m.Pinned && !r.Unpinned)
 			groups[in].Queues = append(groups[in].Queues, plan.Queue{ID: q.ID, Fixed: fixed, Alone: t.Settings(q).Deduplication.Enabled()})
 			p.sources[q.ID] = q.Group
 		}

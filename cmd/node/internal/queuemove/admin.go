@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/moveplan"
 )
@@ -105,9 +106,9 @@ func (a *Admin) Move(ctx context.Context, vhost, name string, r moveplan.Request
 	for _, id := range p.to.Target {
 		plan.Members = append(plan.Members, p.node(id).Name)
 	}
-	if replicaCount(p.to) == 1 && replicaCount(p.from) > 1 {
+	if replicacount.OfGroup(p.to) == 1 && replicacount.OfGroup(p.from) > 1 {
 		plan.Warnings = append(plan.Warnings, oneReplicaRisk)
-	} else if replicaCount(p.to) == 2 && replicaCount(p.from) != 2 {
+	} else if replicacount.OfGroup(p.to) == 2 && replicacount.OfGroup(p.from) != 2 {
 		plan.Warnings = append(plan.Warnings, twoReplicaRisk)
 	}
 	return plan, nil
@@ -166,9 +167,9 @@ func (a *Admin) choose(p *proposal, node meta.Node, r moveplan.Request) error {
 		}
 		return nil
 	}
-	count := cmp.Or(r.Replicas, replicaCount(p.from))
+	count := cmp.Or(r.Replicas, replicacount.OfGroup(p.from))
 	unsuitable := func(g meta.GroupInfo) bool {
-		return g.Preferred != node.ID || replicaCount(g) != count || g.Size < cmp.Or(r.Replicas, p.from.Size) || (r.Separate && g.ID == p.from.ID)
+		return g.Preferred != node.ID || replicacount.OfGroup(g) != count || g.Size < cmp.Or(r.Replicas, p.from.Size) || (r.Separate && g.ID == p.from.ID)
 	}
 	candidates := slices.DeleteFunc(slices.Clone(p.groups), unsuitable)
 	if len(candidates) == 0 {
@@ -239,13 +240,12 @@ func (a *Admin) begin(ctx context.Context, p *proposal) error {
 }
 
 func (a *Admin) createTarget(ctx context.Context, p *proposal) error {
-	other := func(g meta.GroupInfo) bool { return g.Preferred != p.to.Preferred || g.Size != p.to.Size }
-	known := slices.DeleteFunc(slices.Clone(p.groups), other)
+	known := replicacount.LedBy(p.groups, p.to.Preferred, p.to.Size)
 	if err := a.Meta.AddGroup(ctx, p.to.Replicas, p.to.Size, len(known)); err != nil {
 		return err
 	}
-	for _, g := range a.Meta.Groups() {
-		if _, old := p.group(g.ID); !old && !other(g) && len(g.Replicas) >= len(p.to.Replicas) {
+	for _, g := range replicacount.LedBy(a.Meta.Groups(), p.to.Preferred, p.to.Size) {
+		if _, old := p.group(g.ID); !old && len(g.Replicas) >= len(p.to.Replicas) {
 			p.to = g
 			return nil
 		}

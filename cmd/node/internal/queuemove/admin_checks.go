@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -75,9 +76,6 @@ func (p *proposal) refuse(format string, args ...any) error {
 	return refusal("cannot move queue '%s' in vhost '%s': %s", p.queue.Name, p.queue.VHost, fmt.Sprintf(format, args...))
 }
 
-// replicaCount returns the number of replicas that a group is meant to have. add_member can raise it above the group's size.
-func replicaCount(g meta.GroupInfo) int { return max(g.Size, len(g.Target)) }
-
 func (a *Admin) alive(ids []string) (count int) {
 	for _, id := range ids {
 		if a.Nodes.Alive(id) {
@@ -103,7 +101,7 @@ func (a *Admin) checkLeader(p *proposal, n meta.Node) error {
 
 // checkCount refuses a target group with fewer replicas than the queue has, unless an operator has requested that count.
 func (p *proposal) checkCount(requested int) error {
-	had, gets := replicaCount(p.from), replicaCount(p.to)
+	had, gets := replicacount.OfGroup(p.from), replicacount.OfGroup(p.to)
 	needed := min(len(p.from.Replicas), gets) // in a small cluster, both groups have fewer replicas than their size
 	if requested > had {
 		needed = requested

@@ -7,6 +7,7 @@ package replicacount
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
@@ -20,11 +21,19 @@ const usual = 3
 // ByGroup holds the number of replicas that each queue group is meant to have. A small cluster gives it fewer.
 type ByGroup map[uint64]int
 
+// OfGroup returns the number of replicas that a group is meant to have. add_member can raise it above the group's size.
+func OfGroup(g meta.GroupInfo) int { return max(g.Size, len(g.Target)) }
+
+// LedBy returns the groups with the given preferred leader and size.
+func LedBy(groups []meta.GroupInfo, leader string, size int) []meta.GroupInfo {
+	return slices.DeleteFunc(slices.Clone(groups), func(g meta.GroupInfo) bool { return g.Preferred != leader || g.Size != size })
+}
+
 // Of returns the counts of the groups.
 func Of(groups []meta.GroupInfo) ByGroup {
 	counts := make(ByGroup, len(groups))
 	for _, g := range groups {
-		counts[g.ID] = max(g.Size, len(g.Target))
+		counts[g.ID] = OfGroup(g)
 	}
 	return counts
 }
@@ -40,17 +49,14 @@ func (c ByGroup) Queue(t *topology.Topology, q *topology.Queue) int {
 // Cluster gives a cluster's counts to its standby and to exports.
 type Cluster struct{ Meta *meta.Meta }
 
-// Exported returns a function that gives the count for a definitions file, or 0 if the queue merely has the cluster's default. A default
-// above the usual one is exported too, because an import could otherwise lower the count.
-func (c Cluster) Exported() func(*topology.Topology, *topology.Queue) int {
+// Exported implements management.Config.ExportedReplicas. A count above the usual one is never implied, because an import of an ordinary
+// export could otherwise lower it.
+func (c Cluster) Exported() func(*topology.Topology, *topology.Queue) (count int, implied bool) {
 	counts, byDefault := Of(c.Meta.Groups()), c.Meta.Replicas()
-	return func(t *topology.Topology, q *topology.Queue) int {
+	return func(t *topology.Topology, q *topology.Queue) (int, bool) {
 		user, operator := t.QueuePolicies(q)
 		count, declared := counts.Queue(t, q), cmp.Or(policy.InitialSize(q.Arguments, user, operator), byDefault)
-		if count == declared && count == byDefault && count <= usual {
-			return 0
-		}
-		return count
+		return count, count == declared && count == byDefault && count <= usual
 	}
 }
 

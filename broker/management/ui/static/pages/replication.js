@@ -54,7 +54,7 @@ const rebalance = (groups, reload) => {
   const [now, then] = [shares(groups), shares(groups, moving)];
   ask({
     title: "Rebalance queue leaders",
-    text: "This spreads queue leaders evenly across the nodes. The queues in a queue group move together, and their clients see a pause of a few milliseconds."
+    text: "This spreads queue leaders evenly across the nodes. Whole queue groups change their leader first. If the counts are still uneven, single queues move to other groups with their messages, which can take minutes. Keep this page open until the rebalance ends."
       + (astray.length ? " The following groups also move back to their preferred node." : ""),
     body: html`
       ${astray.length > 0 && html`<${Table} caption="Planned transfers" rows=${astray} columns=${[
@@ -67,8 +67,11 @@ const rebalance = (groups, reload) => {
     button: "Rebalance",
     command: ctl("rebalance", "all"),
     action: async () => {
-      const report = await post("warren/rebalance", {});
-      reload();
+      let report;
+      do {
+        report = await post("warren/rebalance", {});
+        reload();
+      } while (report.pending.some((p) => p.split && p.target)); // a failed move has no target
       if (!report.complete) throw new Error(`The rebalance has not finished. ${report.pending.map((p) => `Group ${p.group}: ${p.reason}.`).join(" ")}`);
     },
   });

@@ -139,7 +139,7 @@ func (c *Checker) checkReplicas(primaryNodes int) []standby.Check {
 	}
 	if short := c.QueuesAbove(nodes); len(short) > 0 && primaryNodes > nodes {
 		return []standby.Check{check(standby.SubjectReplicas, standby.CheckWarning, "The standby has only %d node(s), so %d queue(s) have "+
-			"fewer replicas until you add nodes, such as %s", nodes, len(short), strings.Join(short[:min(len(short), named)], ", "))}
+			"fewer replicas until you add nodes. These queues include %s", nodes, len(short), strings.Join(short[:min(len(short), named)], ", "))}
 	}
 	return nil
 }
