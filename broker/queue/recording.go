@@ -241,11 +241,10 @@ func (r *Recording) Cut() (changed, deadLettering []ID, err error) {
 }
 
 // PassedOn reports whether a transaction or an operator may have moved a message from the queue to another one after the index since.
-// It must not run concurrently with Apply. A replica has no such notes from before its snapshot, or from the queue's previous group.
+// It must not run concurrently with Apply. It assumes such a move before the replica's snapshot, and in the queue's previous group.
 func (r *Recording) PassedOn(id ID) bool {
 	s := r.state
-	unknown := (r.since == 0 && len(s.txs.coordinators) > 0) || (r.since > 0 && s.relocations[id].changed > r.since)
-	return s.queues[id] != nil && (unknown || s.queues[id].passedOn > r.since)
+	return s.queues[id] != nil && max(s.queues[id].passedOn, s.relocations[id].changed) > r.since
 }
 
 // End stops recording. It may be called more than once.

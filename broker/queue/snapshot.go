@@ -198,6 +198,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 		id += step
 		q := s.newQueue(id)
 		q.tx, q.inTransit = s.txs.holds[id], id&copyBit != 0 && s.relocations[id&^copyBit].Phase.inTransit()
+		q.passedOn = 1 // unknown; see Recording.PassedOn
 		s.settings.assign(q, r.settings())
 		if err := q.restore(&r, s.level); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)

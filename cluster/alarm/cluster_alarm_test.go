@@ -37,3 +37,20 @@ func TestClusterAlarmBlocksAllQueuesAndIsNotSentToPeers(t *testing.T) {
 		}
 	})
 }
+
+func TestQueueAlarmBlocksOnANodeThatDoesNotKnowTheLeader(t *testing.T) {
+	a, err := New(Config{
+		Self: "self", Resources: &gauge{total: 1 << 40, free: 1 << 40}, Logger: slog.New(slog.DiscardHandler), Tell: func(Kind) {},
+		Locate: func(queue.ID) (string, []string, bool) { return "", []string{"other"}, true },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.setClusterAlarm("", map[queue.ID]string{2: "lag"})
+	a.poll()
+	for id, want := range map[queue.ID]string{1: "", 2: "lag"} {
+		if got, _, blocked := a.Blocked([]queue.ID{id}); got != want || blocked != (want != "") {
+			t.Errorf("queue %d: blocked is %t with the reason %q", id, blocked, got)
+		}
+	}
+}

@@ -66,7 +66,7 @@ type Config struct {
 	// ClusterAlarm is an optional callback that returns a reason to block all publishers, or "". Every node computes it by itself, so it is
 	// not sent to the peers.
 	ClusterAlarm func() string
-	// QueueAlarm is like ClusterAlarm for the publishers of some queues. It does not apply to a queue without a leader.
+	// QueueAlarm is like ClusterAlarm for the publishers of some queues.
 	QueueAlarm func() map[queue.ID]string
 	Logger     *slog.Logger
 }
@@ -387,10 +387,9 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 	}
 	var why Kind
 	for _, id := range to {
+		reason = cmp.Or(reason, s.queues[id])
 		if leader, replicas, ok := a.cfg.Locate(id); ok {
-			if why |= s.blocks(leader, replicas); leader != "" {
-				reason = cmp.Or(reason, s.queues[id])
-			}
+			why |= s.blocks(leader, replicas)
 		}
 	}
 	switch {

@@ -60,6 +60,7 @@ type Pair struct {
 	FormerPromoted bool           // the standby that this cluster has forgotten was promoted
 	Faults         string         // on the primary, the result of the standby's Cluster.Faults
 	Behind         *[]QueueBehind // nil if there are none; a pointer keeps Pair comparable
+	BlockingBehind bool           // max-lag blocks the publishers of the unavailable and held queues
 }
 
 func (p *Pair) problems() (found []Problem) {
@@ -89,8 +90,6 @@ func (p *Pair) problems() (found []Problem) {
 		summary = "This cluster has no standby since its forced promotion, and the old primary is fenced"
 	case p.State == "diverged":
 		summary = "This cluster has no standby since its forced promotion, and the old primary may still serve clients"
-	case p.Behind != nil && p.State != "following":
-		summary = fmt.Sprintf("The standby is %v behind the primary, because of %d queue(s)", p.Lag.Round(time.Second), len(*p.Behind))
 	case p.State == "stopped":
 		summary = "Copying to the standby has stopped"
 	case p.GivenUp:
@@ -105,6 +104,8 @@ func (p *Pair) problems() (found []Problem) {
 		cause, summary = "standby_unreachable", "The primary cannot call its standby"
 	case p.State == "following":
 		return found
+	case p.Behind != nil:
+		summary = fmt.Sprintf("The standby is %v behind the primary, because of %d queue(s)", p.Lag.Round(time.Second), len(*p.Behind))
 	default:
 		summary = fmt.Sprintf("The standby is %v behind the primary", p.Lag.Round(time.Second))
 	}

@@ -174,6 +174,10 @@ func TestARecoveredGroupsCopiesAreHeldUntilAnOperatorDecides(t *testing.T) {
 				blocked.publishIDs("", "single", nil, "3")
 				time.Sleep(5 * time.Second)
 				p.expectBehind("single:held")
+				findings := p.expectStatus(p.east, http.MethodGet, "/api/warren/stuck", nil, http.StatusOK)
+				if !strings.Contains(findings, "suspend_max_lag") || strings.Contains(findings, "Bring back the groups") {
+					p.Errorf("wrong remedy for a held queue with blocked publishers: %s", findings)
+				}
 				p.expectQueue(p.west, "empty", "1")
 				p.expectQueue(p.west, "single", "1 2")
 				p.expectQueue(p.east, "single", "")
@@ -265,6 +269,44 @@ func TestALostGroupOfTheStandbyCostsOnlyItsCopies(t *testing.T) {
 				p.awaitState(p.east, standby.Following)
 				if !deleted {
 					p.expectQueue(p.west, "single", "1 2")
+				}
+			})
+		})
+	}
+}
+
+func TestAQueueWhoseNewRouteIsPostponedWaits(t *testing.T) {
+	for name, before := range map[string]map[string]any{
+		"changed": {"dead-letter-exchange": "", "dead-letter-routing-key": "orders"},
+		"added":   {"max-length": 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withRegions(t, 1, func(p pairTest) {
+				setPolicy := func(definition map[string]any) {
+					body := map[string]any{"pattern": "^rejecting$", "definition": definition}
+					p.check(p.east.site.Insist(p.Context(), http.MethodPut, "/api/policies/%2F/route", body))
+				}
+				s := p.east.client()
+				lost := p.declareSingle("single", "quorum", "1")
+				s.fillQueue("orders", nil)
+				s.fillQueue("rejecting", nil, "dead")
+				setPolicy(before)
+				p.follow()
+
+				heal := p.cutLink()
+				setPolicy(map[string]any{"dead-letter-exchange": "", "dead-letter-routing-key": "single", "max-length": 10})
+				time.Sleep(time.Second)
+				s.Must(&wire.BasicGet{Queue: "rejecting"})
+				s.txSend(&wire.BasicReject{DeliveryTag: 1})
+				time.Sleep(15 * time.Second)
+				p.expectQueue(p.east, "single", "1 dead")
+				lost.Crash()
+				heal()
+				time.Sleep(30 * time.Second)
+				p.expectBehind("rejecting:waiting single:unavailable")
+				if name == "changed" { // the other change gives up the recovery point, so the standby refuses the backup that this reads
+					p.expectQueue(p.west, "rejecting", "dead")
 				}
 			})
 		})

@@ -2,8 +2,9 @@ package doctor
 
 import (
 	"fmt"
-	"github.com/warrenmq/warren/internal/health"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // maxNamedBehind limits the queues in a finding. The status of the pair has all of them.
@@ -20,7 +21,13 @@ func (c *Cluster) explainByStandby(f *Finding, vhosts []string) {
 		for _, q := range visible[:min(len(visible), maxNamedBehind)] {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("The queue '%s' in vhost '%s' is behind (%s).", q.Name, q.VHost, q.Cause))
 		}
-		f.Remedy = "Bring back the groups of unavailable queues, or delete those queues. Waiting queues then catch up. " + f.Remedy
+		if slices.ContainsFunc(*p.Behind, func(q health.QueueBehind) bool { return q.Cause == "unavailable" }) {
+			f.Remedy = "Bring back the groups of unavailable queues, or delete those queues. Waiting queues then catch up. " + f.Remedy
+		}
+		if p.BlockingBehind {
+			f.Evidence = append(f.Evidence, "The publishers of unavailable and held queues are blocked, because the lag exceeds max-lag.")
+			f.Remedy += " To unblock the publishers until then, run warrenctl suspend_max_lag."
+		}
 	case f.Kind == "publishers_blocked" && p.Blocking:
 		f.Remedy = "Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag."
 	case f.Kind == health.ResourceAlarm && f.Cause == "disk" && p.Role == "standby":

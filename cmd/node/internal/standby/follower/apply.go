@@ -64,8 +64,10 @@ func (c *copier) beginRemovals(ctx context.Context, h round.Header) error {
 		}
 	}
 	if h.Partial { // a deleted queue or route may hold or need a message whose next queue is not copied
-		h.Recovered = nil
-		return c.noteBehind(&c.progress, &h) // again, for the routes that the round has added
+		if err := c.queues.refresh(ctx); err != nil {
+			return err
+		}
+		return c.noteBehind(&c.progress, &h) // again, for the routes and dead letters that the round has added
 	}
 	return c.definitions.applyPostponed(ctx)
 }

@@ -41,19 +41,19 @@ func contains(sorted []uint64, id uint64) bool {
 // noteBehind adds what a round leaves out to the progress. Queues wait until a round is complete, because their routes may have changed.
 func (c *copier) noteBehind(p *pair.Progress, h *round.Header) error {
 	b := &p.Behind
-	if !h.Confines && len(b.Held)+len(c.queues.unavailable) > 0 {
-		return fmt.Errorf("the queue groups %v of the standby have no leader, and the primary is below cluster level 7", c.queues.down)
-	}
-	if !h.Partial {
+	switch held := union(b.Held, h.Recovered); {
+	case !h.Confines && len(held)+len(c.queues.unavailable) > 0:
+		return fmt.Errorf("%d copies are held and %d have no leader, and a primary below cluster level 7 cannot leave them out; "+
+			"run doctor on the standby", len(held), len(c.queues.unavailable))
+	case !h.Partial:
 		return nil
-	}
-	if len(h.Recovered) > 0 {
-		b.Held, b.HeldAt, b.Reason = union(b.Held, h.Recovered), c.cfg.Now(), describeRecovery(p.RecoveryEpochs, h.RecoveryEpochs)
+	case len(held) > len(b.Held):
+		b.Held, b.HeldAt, b.Reason = held, c.cfg.Now(), describeRecovery(p.RecoveryEpochs, h.RecoveryEpochs)
 		c.cfg.Logger.Error("copying of some queues has stopped", "queues", len(b.Held), "reason", b.Reason)
 	}
 	b.Unavailable = union(h.Unavailable, c.queues.unavailable)
 	omitted := union(b.Unavailable, b.Held)
-	ties := knownTies{union(omitted, b.Waiting, h.PassedOn), c.cfg.Definitions.Revision()}
+	ties := knownTies{union(omitted, b.Waiting, h.PassedOn, c.unknownRoutes()), c.cfg.Definitions.Revision()}
 	if ties.revision != c.ties.revision || !slices.Equal(ties.queues, c.ties.queues) {
 		tied := make(map[queue.ID]bool)
 		for _, id := range ties.queues {
@@ -71,6 +71,21 @@ func (c *copier) noteBehind(p *pair.Progress, h *round.Header) error {
 	}
 	c.ties, b.Waiting = ties, slices.DeleteFunc(slices.Clone(ties.queues), func(id uint64) bool { return contains(omitted, id) })
 	return nil
+}
+
+// unknownRoutes returns the queues that forward messages, if the standby has postponed definitions and so may not know their targets.
+// The numbers of a copy also reveal a queue that has a dead-letter exchange only on the primary.
+func (c *copier) unknownRoutes() (ids []uint64) {
+	if c.definitions.unremoved != nil {
+		c.cfg.View(func(t *topology.Topology) {
+			for id, p := range c.queues.positions {
+				if q := t.QueueByID(id); q != nil && (p.DeadLetter > 0 || p.Scheduled > 0 || t.Settings(q).DeadLetters) {
+					ids = append(ids, c.queues.sourceID(id))
+				}
+			}
+		})
+	}
+	return ids
 }
 
 func describeRecovery(known, now map[uint64]uint64) string {
@@ -105,15 +120,22 @@ func (c *copier) restartCopies(ctx context.Context) (restarted bool, err error) 
 		}
 	}
 	released := c.cfg.Store.Get().Recopy.Equal(b.HeldAt)
+	unfed := len(b.Waiting)+len(b.Unavailable) == 0 && b.Point.After(b.HeldAt) // only a whole round finds all queues that must wait
 	for _, id := range union(lost, b.Held) {
 		discard := released || contains(lost, id)
-		if !contains(c.queues.unavailable, id) && (discard || (len(b.Waiting) == 0 && !c.notEmpty[id])) {
+		if !contains(c.queues.unavailable, id) && (discard || (unfed && !c.notEmpty[id])) {
+			if first := c.progress; discard && first.Copied() && !first.GivenUp {
+				first.GivenUp, next.GivenUp = true, true
+				if err := c.store(ctx, first); err != nil {
+					return false, err
+				}
+			}
 			gone, err := c.queues.discard(ctx, id, !discard)
 			if c.wrote(err) != nil {
 				return false, fmt.Errorf("discard a queue's copy to make it again: %w", err)
 			}
 			if c.notEmpty[id] = !gone; gone {
-				restarted, next.GivenUp = true, next.GivenUp || (discard && next.Copied())
+				restarted = true
 				continue
 			}
 		}

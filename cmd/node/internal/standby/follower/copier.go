@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"reflect"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -203,8 +204,8 @@ func (c *copier) begin(ctx context.Context, h round.Header) error {
 		return err
 	}
 	givesUp := h.Early != round.NotEarly && next.Copied() && !next.GivenUp
-	if maps.Equal(next.RecoveryEpochs, h.RecoveryEpochs) && !h.Partial && h.Bytes < longRoundBytes && !givesUp &&
-		!advancesHistory(&next, &h, c.definitions.digest()) {
+	if maps.Equal(next.RecoveryEpochs, h.RecoveryEpochs) && reflect.DeepEqual(next.Behind, c.progress.Behind) && h.Bytes < longRoundBytes &&
+		!givesUp && !advancesHistory(&next, &h, c.definitions.digest()) {
 		return nil
 	}
 	if givesUp {

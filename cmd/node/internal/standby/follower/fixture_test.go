@@ -58,6 +58,12 @@ type world struct {
 	noMemory                                 bool
 	sharedBytes                              uint64 // part of lackingBytes
 	tiered                                   tieredBytes
+
+	silent      uint64                    // the primary's group that does not respond
+	primaryNext uint64                    // of the primary's queue 2
+	copies      map[uint64]queue.Position // the standby's positions, by queue
+	deleted     bool                      // the primary has deleted queue 2
+	unnumbered  bool                      // the standby reports no position for queue 2
 }
 
 // tieredBytes are the parts of a group's sizes that belong to tiered streams. The offloaded part is the standby's.
@@ -85,7 +91,7 @@ func run(t *testing.T, test func(*world)) {
 
 func (w *world) newSource() *source.Source {
 	return source.New(source.Config{
-		Store: w.primary, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}}, Now: time.Now, Uses: w.uses,
+		Store: w.primary, Groups: primaryGroups{groups{w}}, Definitions: definitions{w}, Parts: []round.Part{part{w}}, Now: time.Now, Uses: w.uses,
 		RecoveryEpochs: func() (m map[uint64]uint64) { w.set(func() { m = maps.Clone(w.primaryEpochs) }); return m },
 		Level:          func() (n uint64) { w.set(func() { n = w.primaryLevel }); return n },
 		MetaLineage: func(lineage.Point) (last lineage.Point, same bool) {
@@ -198,11 +204,29 @@ func (g groups) Status(_ context.Context, group, _ uint64) (s round.GroupStatus,
 		if g.w.ahead.Epoch >= s.Epoch {
 			s.FreezeState = g.w.ahead
 		}
+		if s.Positions[0].Position = g.w.copies[group]; g.w.unnumbered && group == 2 {
+			s.Positions = nil
+		}
 		if g.w.stray && group == 2 {
 			s.Positions = append(s.Positions, round.QueuePosition{Queue: 1, Position: queue.Position{Next: 100}})
 		}
 	})
 	return s, nil
+}
+
+type primaryGroups struct{ groups }
+
+func (g primaryGroups) Status(ctx context.Context, group, since uint64) (round.GroupStatus, error) {
+	s, err := g.groups.Status(ctx, group, since)
+	g.w.set(func() {
+		if group == 2 {
+			s.Positions = []round.QueuePosition{{Queue: 2, Position: queue.Position{Next: g.w.primaryNext}}}
+		}
+		if group == g.w.silent {
+			err = errors.New("no leader")
+		}
+	})
+	return s, err
 }
 
 func (groups) PromotedPositions(context.Context, uint64) ([]round.QueuePosition, error) {
@@ -213,8 +237,8 @@ func (groups) PositionsAt(context.Context, uint64, lineage.Point) ([]round.Queue
 	return nil, errors.ErrUnsupported
 }
 
-func (groups) Propose(context.Context, uint64, []byte) ([]queue.Result, error) {
-	return nil, errors.ErrUnsupported
+func (g groups) Propose(context.Context, uint64, []byte) ([]queue.Result, error) {
+	return nil, errors.Join(g.w.step("propose"), errors.ErrUnsupported)
 }
 
 type capture struct {
@@ -274,7 +298,13 @@ func (capture) Close() {}
 type definitions struct{ w *world }
 
 func (d definitions) Export(context.Context) (round.Export, error) {
-	return round.Export{Data: []byte("d"), Digest: "d", Queues: map[queue.ID]uint64{1: 1, 2: 2}}, d.w.step("export")
+	e := round.Export{Data: []byte("d"), Digest: "d", Queues: map[queue.ID]uint64{1: 1, 2: 2}}
+	d.w.set(func() {
+		if d.w.deleted {
+			e.Digest, e.Queues = "without 2", map[queue.ID]uint64{1: 1}
+		}
+	})
+	return e, d.w.step("export")
 }
 
 func (d definitions) Import(_ context.Context, p pair.State, _ []byte, remove bool) (kept bool, _ error) {

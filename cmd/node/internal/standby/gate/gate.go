@@ -98,7 +98,7 @@ func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
 func (g *Gate) Health() health.Pair {
 	s, now := g.Store.Get(), g.Now()
 	p := health.Pair{Refusal: standby.Refusal(s), Blocking: standby.BlocksPublishers(s, now), Leftovers: len(g.Leftovers())}
-	p.FormerPromoted = s.FormerPromoted()
+	p.FormerPromoted, p.BlockingBehind = s.FormerPromoted(), len(g.QueueAlarm()) > 0
 	var behind []health.QueueBehind
 	for _, q := range g.Behind() {
 		behind, p.Behind = append(behind, health.QueueBehind(q)), &behind

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -23,6 +24,7 @@ type snapshot struct {
 	cfg     *Config
 	request *round.Request
 	pair    pair.State
+	silent  map[uint64]time.Time // see session
 	scope
 
 	header round.Header
@@ -107,17 +109,15 @@ func (s *snapshot) start(ctx context.Context) error {
 	})
 }
 
-var errGroupsChanged = errors.New("a queue group was created, recovered or given its first queue during the round")
+var errGroupsChanged = errors.New("a queue group was created, removed, recovered or given its first queue during the round")
 
 func (s *snapshot) readDefinitions(ctx context.Context) (err error) {
 	if s.export, err = s.cfg.Definitions.Export(ctx); err != nil {
 		return err
 	}
 	epochs := s.cfg.RecoveryEpochs()
-	for group, epoch := range epochs {
-		if before, known := s.epochs[group]; !known || before != epoch {
-			return errGroupsChanged
-		}
+	if !maps.Equal(epochs, s.epochs) {
+		return errGroupsChanged
 	}
 	epochs[0] = s.export.RecoveryEpoch
 	s.header.RecoveryEpochs, s.header.Definitions = epochs, s.export.Digest
@@ -166,7 +166,7 @@ func (s *snapshot) summarize() {
 			}
 		}
 	}
-	if final {
+	if final && s.blocked == nil {
 		s.header.Final = s.pair.Switchover.Attempt
 	}
 }

@@ -101,12 +101,12 @@ func (s *Source) Serve(ctx context.Context, body io.Reader, response standby.Res
 		s.logBreak(session.respondEmpty(response, round.Header{Resend: !request.ReportOnly}))
 		return nil
 	}
-	r, err := takeBesideMoves(ctx, snapshot{cfg: &s.cfg, request: request, pair: p}, session.positions)
+	r, err := takeBesideMoves(ctx, snapshot{cfg: &s.cfg, request: request, pair: p, silent: session.silent}, session.positions)
 	if err != nil {
 		return err
 	}
 	defer r.close()
-	session.prune(r.export.Queues)
+	session.at, session.defined = r.header.At, r.export.Queues
 	s.logBreak(r.send(ctx, &session.out, response))
 	return nil
 }
