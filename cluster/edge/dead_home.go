@@ -63,6 +63,7 @@ func (s *session) end() {
 		e.restarts[s.target.Group]++
 	}
 	e.mu.Unlock()
+	s.unlisted.Store(s.target.Group != 0)
 	s.stop()
 	s.abandon()
 }

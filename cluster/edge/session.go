@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
@@ -48,7 +49,8 @@ type session struct {
 	stop        context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
 
 	mu             sync.Mutex
-	over           bool // set once the node that hosted the target's transient queues is gone; nothing more is sent
+	over           bool        // set once the node that hosted the target's transient queues is gone; nothing more is sent
+	unlisted       atomic.Bool // the session has ended because its group is being removed
 	builder        queue.Builder
 	receipts       []confirm.Receipt // receipts of the open batch, in arrival order
 	bytes          int               // bytes that the open batch counts toward the limit on unconfirmed data
@@ -460,7 +462,7 @@ func (s *session) abandon() {
 	lost, nowhere := s.flights, s.sealed
 	s.flights, s.sealed = nil, nil
 	s.mu.Unlock()
-	if s.target.Group != 0 && s.target.parked == 0 {
+	if s.unlisted.Load() {
 		s.e.recent.CompareAndSwap(s, nil)
 		lost, nowhere = nil, append(lost, nowhere...)
 	}
@@ -478,7 +480,7 @@ func (s *session) abandon() {
 
 // completeUnsent answers a message of an abandoned session. A queue may have left an unlisted group by a move, and then it still exists.
 func (s *session) completeUnsent(r confirm.Receipt) {
-	if s.target.Group == 0 || s.target.parked != 0 {
+	if !s.unlisted.Load() {
 		s.e.deletions.completeUnstored(r)
 		return
 	}
