@@ -34,9 +34,9 @@ type Meta struct {
 	*groupRecovery
 	*nodeRemover
 	*housekeeper
+	*diskWrites
 
 	cfg       *Config // shared by all parts; read-only after New
-	disk      *diskmonitor.Monitor
 	fsm       *fsm
 	notifier  *notifier
 	grants    *grants
@@ -54,7 +54,7 @@ func New(cfg Config) (*Meta, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	m := &Meta{cfg: &cfg, disk: diskmonitor.New(cfg.StallTimeout)}
+	m := &Meta{cfg: &cfg, diskWrites: &diskWrites{diskmonitor.New(cfg.StallTimeout)}}
 	cfg.Stores.Stable = m.disk.Stable(cfg.Stores.Stable)
 	var err error
 	if cfg.Stores.Log, err = raft.NewLogCache(cachedEntries, m.disk.Log(cfg.Stores.Log)); err != nil {
@@ -69,11 +69,14 @@ func New(cfg Config) (*Meta, error) {
 	return m, nil
 }
 
+// diskWrites is embedded, so that its released methods stay in the method set of a Meta value.
+type diskWrites struct{ disk *diskmonitor.Monitor }
+
 // WriteProgress reports the progress of writes to the group's log, stable store and bootstrap state. See stall.Source.Progress.
-func (m *Meta) WriteProgress() (completed uint64, pending bool) { return m.disk.WriteProgress() }
+func (d *diskWrites) WriteProgress() (completed uint64, pending bool) { return d.disk.WriteProgress() }
 
 // WriteTimes returns the durations of the meta group's disk writes.
-func (m *Meta) WriteTimes() log.Histogram { return m.disk.WriteTimes() }
+func (d *diskWrites) WriteTimes() log.Histogram { return d.disk.WriteTimes() }
 
 // buildReplication creates the state machine, and the parts that commit commands and make reads linearizable.
 func (m *Meta) buildReplication(bootstrap *bootstrapState) {
