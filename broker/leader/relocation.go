@@ -26,8 +26,8 @@ import (
 // ErrRelocated means that the queue is moving or has moved to another group. The caller must look it up again.
 var ErrRelocated = errors.New("the queue is moving to another queue group")
 
-// ErrTooMuchToHandOver means that Engine.Hold has refused a queue, because its move would repeat dead letters.
-var ErrTooMuchToHandOver = errors.New("the queue has too many waiting dead letters to hand over; try again when it has fewer")
+// ErrTooManyDeadLetters means that Engine.Hold has refused a queue, because its move would repeat dead letters.
+var ErrTooManyDeadLetters = errors.New("the queue has too many pending dead letters to move; try again when their targets have accepted them")
 
 const (
 	// maxNotesBytes leaves room for the rest of the copy's last step. A retry delay takes 2 to 6 bytes.
@@ -192,7 +192,7 @@ func (h *hold) commit() {
 		c.Notes = string(q.deadLetters.AppendNotes(tracker.AppendNotesWithoutDelays(nil, q.msgs)))
 	}
 	if len(c.Notes) > maxNotesBytes {
-		h.end(ErrTooMuchToHandOver)
+		h.end(ErrTooManyDeadLetters)
 		return
 	}
 	q.e.control.Submit(c, func(a queue.Result) {

@@ -75,7 +75,7 @@ type Host interface {
 }
 
 // Forwarder tracks the delivery of one queue's dead-lettered messages to their targets. Messages stay pending in
-// the log until their arrival is committed, and a new leader resends all pending messages. A move hands over which targets have them.
+// the log until their arrival is committed, and a new leader resends all pending messages. A move keeps the record of confirmed targets.
 type Forwarder struct {
 	// Paused stops all sending, so that a move finds no message in flight.
 	Paused bool

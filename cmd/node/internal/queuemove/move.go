@@ -111,7 +111,7 @@ func (m *move) copyWithRetries(ctx context.Context) error {
 		})
 		_, final := errors.AsType[permanent](err)
 		switch {
-		case err == nil, final, errors.Is(err, round.ErrDiverged), errors.Is(err, round.ErrMalformed), errors.Is(err, leader.ErrTooMuchToHandOver):
+		case err == nil, final, errors.Is(err, round.ErrDiverged), errors.Is(err, round.ErrMalformed), errors.Is(err, leader.ErrTooManyDeadLetters):
 			return err
 		case errors.Is(err, round.ErrNoSpace):
 			return fmt.Errorf("a node of queue group %d has a disk alarm; free disk space there, or choose another node", m.plan.To)
