@@ -314,9 +314,9 @@ func (g *Group) lead(ctx context.Context) {
 		if ctx.Err() != nil || g.raft.State() != raft.Leader {
 			return
 		}
-		// This node is still the leader but cannot commit, for example during a leadership transfer. Retry until the barrier commits or
-		// another node takes over.
-		g.logger.Warn("new queue group leader cannot commit log entries yet; retrying", "error", err)
+		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) { // normal if a stopping node passes on a leadership that it has just got
+			g.logger.Warn("new queue group leader cannot commit log entries yet; retrying", "error", err)
+		}
 		if !wait.Sleep(ctx, barrierPause) {
 			return
 		}
