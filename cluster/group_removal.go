@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -15,13 +15,14 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stable"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/revert"
 )
 
 // removalDelay is how long the condition for a step of a removal must last. It exceeds the time between the choice of a group and the
 // commit of a declaration or a move.
 const removalDelay = 10 * time.Second
 
-// keyRemoved is the stable store key that marks a replica as deleted together with its group.
+// keyRemoved is the stable store key that marks a replica of a removed group as empty. Its value is the index after the replica's log.
 var keyRemoved = []byte("Removed")
 
 // GroupRemoval removes the empty groups that were created on demand, from level 7. The definitions never prove that a group is empty,
@@ -31,6 +32,8 @@ type GroupRemoval struct {
 	Engines *Engines
 	Alive   func(serverID string) bool
 	Stable  func(group uint64) raft.StableStore
+	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
+	Reverts *revert.Record
 
 	since, before map[removalStep]time.Time // when each step became due, as of this pass and the previous one
 }
@@ -64,25 +67,26 @@ func (r *GroupRemoval) pass(ctx context.Context, g *Groups) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	r.before, r.since = r.since, make(map[removalStep]time.Time)
-	inUse, required := r.Meta.GroupsInUse(), r.Meta.RequiredGroups()
+	inUse := r.Meta.GroupsInUse()
 	for _, info := range append(r.Meta.Groups(), r.Meta.UnlistedGroups()...) {
 		var err error
 		if same := func(other meta.GroupInfo) bool { return other.ID == info.ID }; !info.Removed() {
-			err = r.remove(ctx, g, info, slices.ContainsFunc(inUse, same), slices.ContainsFunc(required, same))
+			err = r.remove(ctx, g, info, slices.ContainsFunc(inUse, same))
 		} else if _, open := g.host.Group(info.ID); open || !g.without[info.ID] {
 			err = r.discard(ctx, g, info)
 		}
-		if err != nil && ctx.Err() == nil {
-			g.logger.Debug("failed to remove an empty queue group; will retry", "group", info.ID, "error", err)
+		if err != nil && r.due("warn", info) {
+			g.logger.Warn("failed to remove an empty queue group; will retry", "group", info.ID, "error", err)
+			delete(r.since, removalStep{"warn", info.ID, info.Life})
 		}
 	}
 }
 
 // remove takes the next step for a group that no leader has found empty yet.
-func (r *GroupRemoval) remove(ctx context.Context, g *Groups, info meta.GroupInfo, inUse, required bool) error {
+func (r *GroupRemoval) remove(ctx context.Context, g *Groups, info meta.GroupInfo, inUse bool) error {
 	unused := info.Unlisted || (!inUse && info.Size != r.Meta.Replicas())
-	if unused && !info.Unlisted && !required && r.due("unlist", info) {
-		g.logger.Info("unlisting an empty queue group that has no majority", "group", info.ID)
+	if unused && !info.Unlisted && !r.hasLeader(ctx, info) && r.due("unlist", info) {
+		g.logger.Info("unlisting an empty queue group that has no leader", "group", info.ID)
 		return r.Meta.RemoveGroup(ctx, info.ID, 0)
 	}
 	replica, open := g.host.Group(info.ID)
@@ -105,6 +109,26 @@ func (r *GroupRemoval) remove(ctx context.Context, g *Groups, info meta.GroupInf
 	return r.recreate(ctx, g, info, s, unused)
 }
 
+// hasLeader asks the replicas, because a running node's replica may be closed.
+func (r *GroupRemoval) hasLeader(ctx context.Context, info meta.GroupInfo) bool {
+	if leader, _ := r.Engines.Leader(info.ID); leader != "" {
+		return true
+	}
+	return slices.ContainsFunc(info.Replicas, func(id string) bool {
+		s, ok := r.status(ctx, id, info.ID)
+		return ok && s.State == "leader"
+	})
+}
+
+// status returns the status of a node's replica, and false if the node is down, or its replica is closed or does not respond.
+func (r *GroupRemoval) status(ctx context.Context, serverID string, id uint64) (peer.Replica, bool) {
+	if !r.Alive(serverID) {
+		return peer.Replica{}, false
+	}
+	s, err := r.Replica(ctx, serverID, id)
+	return s, err == nil
+}
+
 // relist reports a group as having orphans. If its content is something else, Groups.reportOrphans corrects that.
 func (r *GroupRemoval) relist(ctx context.Context, g *Groups, info meta.GroupInfo) error {
 	g.logger.Warn("listing a queue group again, because it is not empty", "group", info.ID)
@@ -114,13 +138,12 @@ func (r *GroupRemoval) relist(ctx context.Context, g *Groups, info meta.GroupInf
 // recreate recovers a group whose replica on this node has no data, if the group is unused or this node has deleted it as empty.
 // The meta group has then gone back to before the removal, and a queue that had left the group cannot be taken back until it has a leader.
 func (r *GroupRemoval) recreate(ctx context.Context, g *Groups, info meta.GroupInfo, s group.Status, unused bool) error {
-	store := r.Stable(info.ID)
-	removed, err := store.GetUint64(keyRemoved)
+	removed, err := r.mark(info.ID)
 	switch {
-	case err != nil && !errors.Is(err, stable.ErrNotFound):
+	case err != nil:
 		return err
 	case s.Last > 0 && removed > 0:
-		return store.SetUint64(keyRemoved, 0)
+		return r.Stable(info.ID).SetUint64(keyRemoved, 0)
 	case s.Last > 0, info.Term == 0, info.Unlisted, removed == 0 && !unused:
 	case slices.ContainsFunc(r.Meta.Nodes(), func(n meta.Node) bool { return !r.hasNoData(ctx, g, n.ID, info.ID) }):
 	case r.due("recreate", info):
@@ -132,8 +155,8 @@ func (r *GroupRemoval) recreate(ctx context.Context, g *Groups, info meta.GroupI
 	return nil
 }
 
-// discard deletes this node's replica of a removed group. A replica that has messages has either missed the group's last entries, or has
-// gone back in time. It runs until it is elected, which relists the group, or until it is superseded. A corrupt or stale replica stays.
+// discard deletes this node's replica of a removed group, if it is empty and no other replica needs it to catch up. A replica that is left
+// with messages has therefore gone back in time. If it is elected, it relists the group. Otherwise it is kept and reported.
 func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupInfo) error {
 	if _, open := g.host.Group(info.ID); !open {
 		has, err := g.host.HasData(info.ID)
@@ -151,35 +174,74 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	if !open {
 		return nil
 	}
-	_, _, leads := r.Engines.Engine(info.ID)
-	s := replica.Status()
-	empty := isEmpty(replica)
-	if leads && !empty {
+	if _, _, leads := r.Engines.Engine(info.ID); leads && !isEmpty(replica) {
 		return r.relist(ctx, g, info)
 	}
-	spare := (empty && s.Applied == s.Last && (leads || s.Applied >= info.EmptyAt)) || r.superseded(ctx, g, info, s)
-	if !spare || !r.due("discard", info) || !g.current(ctx) {
+	s := replica.Status()
+	others := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool {
+		return id == g.self || g.forgotten(id) || r.hasNoData(ctx, g, id, info.ID)
+	})
+	spare, err := r.markIfEmpty(ctx, g, info, replica)
+	switch {
+	case err != nil:
+		return err
+	case !spare && s.Leader == "" && len(others)+1 <= len(s.Replicas)/2:
+		r.reportKept(info)
+		return nil
+	case !spare, slices.ContainsFunc(others, func(id string) bool { return !r.caughtUp(ctx, id, info, s.Last) }):
+		return nil
+	case !r.due("discard", info) || !g.current(ctx):
 		return nil
 	}
 	if now, _ := r.Meta.Group(info.ID); now.EmptyAt != info.EmptyAt {
 		return nil
 	}
-	if err := r.Stable(info.ID).SetUint64(keyRemoved, 1); err != nil {
-		return err
-	}
-	err := group.Delete(replica)
+	err = group.Delete(replica)
 	g.without[info.ID] = err == nil
 	return err
 }
 
-// superseded reports whether a replica has no entry after the state that was found empty, and can never be elected because too many of its
-// voters have no data.
-func (r *GroupRemoval) superseded(ctx context.Context, g *Groups, info meta.GroupInfo, s group.Status) bool {
-	if s.Last > info.EmptyAt || peer.RecoveryEpochOf(s.Term) > info.Life {
-		return false
+// markIfEmpty reports whether a replica of a removed group is known to be empty. It stores that, because a restarted replica can apply
+// its log only with a leader. Uncommitted entries after the state that was found empty come from elections, and do not count.
+func (r *GroupRemoval) markIfEmpty(ctx context.Context, g *Groups, info meta.GroupInfo, replica *group.Group) (bool, error) {
+	marked, err := r.mark(info.ID)
+	if err != nil {
+		return false, err
 	}
-	left := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return r.hasNoData(ctx, g, id, s.ID) })
-	return len(left) <= len(s.Replicas)/2
+	s, err := r.Replica(ctx, g.self, info.ID)
+	if err != nil || marked == s.Last+1 {
+		return err == nil, err
+	}
+	if (s.Applied != s.Last && s.Committed < info.EmptyAt) || !isEmpty(replica) || !r.due("mark", info) {
+		return false, nil
+	}
+	return true, r.Stable(info.ID).SetUint64(keyRemoved, s.Last+1)
+}
+
+// mark returns the value of keyRemoved, or 0.
+func (r *GroupRemoval) mark(id uint64) (uint64, error) {
+	value, err := r.Stable(id).GetUint64(keyRemoved)
+	if err != nil && err.Error() == stable.ErrNotFound.Error() { // Raft's stores agree only on the text
+		return 0, nil
+	}
+	return value, err
+}
+
+// caughtUp reports whether another node's replica of a removed group can do without this node's, whose log ends at last.
+func (r *GroupRemoval) caughtUp(ctx context.Context, serverID string, info meta.GroupInfo, last uint64) bool {
+	s, ok := r.status(ctx, serverID, info.ID)
+	return ok && (s.Committed >= info.EmptyAt || (s.Applied == last && s.Last == last))
+}
+
+func (r *GroupRemoval) reportKept(info meta.GroupInfo) {
+	if r.due("report", info) {
+		r.Reverts.Note(revert.Event{
+			Cause: "replica_of_removed_group",
+			What:  fmt.Sprintf("this node had a replica of the removed queue group %d that may have messages, and has kept it", info.ID),
+			Loss: "none, unless a queue that has moved out of that group lacks messages; recover_queues --force on this node then " +
+				"brings back the replica's messages, including those that were consumed since",
+		})
+	}
 }
 
 // hasNoData reports whether a node has confirmed that it stores nothing of a group. A replica that is not open may still have data.

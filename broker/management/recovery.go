@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -66,8 +67,16 @@ func (s *groupAPI) listLost(w http.ResponseWriter, r *http.Request, _ api.Params
 
 func (s *groupAPI) recoverGroup(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	id, err := s.groupNamed(p)
-	if err != nil {
-		return err
+	if err != nil { // a removed group can be recovered from a replica that has gone back in time
+		lost, failed := s.replicas.Lost(r.Context())
+		if failed != nil {
+			return api.Unavailable(failed)
+		}
+		i := slices.IndexFunc(lost, func(g Remains) bool { return strconv.FormatUint(g.Group, 10) == p["group"] })
+		if i < 0 {
+			return err
+		}
+		id = lost[i].Group
 	}
 	left, err := s.replicas.Recover(r.Context(), id)
 	if err != nil {

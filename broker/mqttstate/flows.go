@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -62,6 +63,13 @@ func (m MoveFlows) apply(c *change) (Result, error) {
 // UsesGroup reports whether a queue group stores the retained messages, or the flows of any session.
 func (s *State) UsesGroup(group uint64) bool {
 	return s.moved.group == group || s.flowGroups[group] > 0
+}
+
+// UsedGroups yields the groups for which UsesGroup is true, in no order and possibly twice.
+func (s *State) UsedGroups(yield func(uint64) bool) {
+	if s.moved.group == 0 || yield(s.moved.group) {
+		maps.Keys(s.flowGroups)(yield)
+	}
 }
 
 func (s *State) countFlows(session *Session, change int) {

@@ -91,15 +91,8 @@ func (s groupRemover) relistFor(changes []topology.Change, eff *effects) {
 
 // relistForMQTT relists each group that a move of MQTT state had chosen just before the group's removal.
 func (s groupRemover) relistForMQTT(eff *effects) {
-	for id := range s.groups {
-		if s.mqtt.UsesGroup(id) {
-			s.relist(id, eff)
-		}
-	}
-	for i := len(s.removed) - 1; i >= 0; i-- { // backward, because relist deletes the element
-		if id := s.removed[i].ID; s.mqtt.UsesGroup(id) {
-			s.relist(id, eff)
-		}
+	for id := range s.mqtt.UsedGroups {
+		s.relist(id, eff)
 	}
 }
 

@@ -57,7 +57,10 @@ type groupRecovery struct {
 
 // Lost returns a recovery plan for each group without a majority. The result reflects this node's view of the cluster.
 func (gr *groupRecovery) Lost(ctx context.Context) (lost []RecoveryPlan, err error) {
-	groups := gr.local.Groups()
+	groups := append(gr.local.Groups(), slices.DeleteFunc(gr.local.UnlistedGroups(), func(g GroupInfo) bool {
+		s, err := gr.cfg.Replica(ctx, gr.cfg.Self.ID, g.ID)
+		return !g.Removed() || err != nil || s.Committed > 0 // keeps a removed group whose replica on this node has gone back in time
+	})...)
 	all, errs := make([]RecoveryPlan, len(groups)), make([]error, len(groups))
 	var asking sync.WaitGroup
 	for i, g := range groups {
@@ -78,9 +81,9 @@ func (gr *groupRecovery) Lost(ctx context.Context) (lost []RecoveryPlan, err err
 // ForceRecovery forces the recovery of a group that has lost its majority. The group continues from the longest surviving log. Data held
 // only by the missing replicas is lost permanently, even if those replicas come back.
 func (gr *groupRecovery) ForceRecovery(ctx context.Context, group uint64) (RecoveryPlan, error) {
-	g, err := gr.local.existing(group)
-	if err != nil {
-		return RecoveryPlan{}, err
+	g, known := gr.local.Group(group)
+	if !known {
+		return RecoveryPlan{}, fmt.Errorf("queue group %d: %w", group, ErrNotFound)
 	}
 	r, err := gr.planRecovery(ctx, g)
 	if err != nil {

@@ -227,6 +227,7 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		return s.standAlone(body.Stand)
 	case *pb.MetaCommand_Renew:
 		eff.groups = true
+		groupRemover{s}.relist(body.Renew.GetGroup(), eff)
 		return topology.Result{}, s.forceRecovery(body.Renew)
 	case *pb.MetaCommand_SetPair:
 		return topology.Result{}, s.setPair(body.SetPair, eff)

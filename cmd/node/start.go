@@ -182,7 +182,7 @@ func (b *builder) startQueues(p *parts) {
 		HasOrphans: b.cluster.Engines.HasOrphans, SetOrphans: b.cluster.Meta.SetOrphans,
 	}
 	groups.Removal = &cluster.GroupRemoval{
-		Meta: b.cluster.Meta, Engines: b.cluster.Engines, Alive: b.view.Alive,
+		Meta: b.cluster.Meta, Engines: b.cluster.Engines, Alive: b.view.Alive, Replica: b.cluster.Transports.Replica, Reverts: b.cluster.Reverts,
 		Stable: func(id uint64) raft.StableStore { return b.disk.Stable.Stable(b.stores.HardState.Group(id)) },
 	}
 	p.start("groups", groups.Run)

@@ -104,6 +104,26 @@ func TestAnEmptyGroupOnADeadNodeHoldsUpNothing(t *testing.T) {
 	}
 }
 
+func TestAnEmptyGroupWithAClosedReplicaDoesNotBlockTheRemovalOfItsNode(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m, holder := c.Machines[0], c.Machines[2]
+		p := c.Publisher("p", holder)
+		p.fillQueue("one", withReplicas(1), "1")
+		p.Must(&wire.QueueDelete{Queue: "one"})
+		p.Abort()
+		var empty uint64
+		for _, g := range holder.Node().Replicas() {
+			empty = max(empty, g.Status().ID)
+		}
+		holder.Stop()
+		holder.setStable(empty, "Origin", "1")
+		holder.Start()
+		awaitReadiness(t, holder)
+		mustCall(t, m, http.MethodPut, removalOf(holder), "", http.StatusOK, nil)
+		c.Await(2*time.Minute, "the node is removed", func() bool { return len(m.Node().Status().Nodes) == 2 })
+	})
+}
+
 // The source of a move is removed, and then disks go back to before the move.
 func TestAQueueSurvivesARevertToBeforeTheRemovalOfItsGroup(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -198,6 +218,27 @@ func TestNoReplicaOfARemovedGroupIsDeletedWhileOneIsClosed(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Node n1 goes back to before a move, and so loses the queue in the target. Its replica of the removed source is the last copy.
+func TestTheLastCopyInARemovedGroupIsKeptUntilAnOperatorRecoversIt(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		source, copies := c.removeSourceOfMove(t)
+		m := c.Machines[0]
+		m.Kill()
+		m.replaceDisk(copies[m])
+		m.Start()
+		time.Sleep(3 * time.Minute)
+		if report := m.request(http.MethodGet, "/api/warren/stuck", "").Body.String(); !strings.Contains(report, "replica_of_removed_group") {
+			t.Errorf("the replica is not reported: %s", report)
+		}
+		var lost []struct{ Group uint64 }
+		if mustCall(t, m, http.MethodGet, "/api/warren/recovery", "", http.StatusOK, &lost); len(lost) != 1 || lost[0].Group != source {
+			t.Fatalf("groups to recover = %v, want %d", lost, source)
+		}
+		mustCall(t, m, http.MethodPost, fmt.Sprint("/api/warren/recovery/", source), "", http.StatusOK, nil)
+		c.awaitMessages(t, c.Machines[2], "q", "1 2")
+	})
 }
 
 // The meta group and n2 go back to before the removal. Node n1 has deleted its replica, and the one on n2 does not open at first.
