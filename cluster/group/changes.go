@@ -9,7 +9,7 @@ func (g *Group) InspectChanges(since uint64, inspect func(s *queue.State, applie
 	f := g.fsm
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if since < f.restoredAt || since > f.last {
+	if since < f.restoredAt || (since > f.last && since != ^uint64(0)) { // the highest index asks for no changes
 		since = 0
 	}
 	inspect(f.state, f.last, since)

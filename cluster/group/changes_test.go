@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -28,7 +29,7 @@ func TestChangesBeforeARestoredSnapshotAreUnknown(t *testing.T) {
 		mustPropose(t, leader, numbered(1))
 		_, last := changed(0)
 		check := func(when string) {
-			for since, want := range map[uint64]int{before: 1, last: 0, last + 1: 1} {
+			for since, want := range map[uint64]int{before: 1, last: 0, last + 1: 1, math.MaxUint64: 0} {
 				if got, _ := changed(since); got != want {
 					t.Errorf("%s: %d queues have changed after entry %d of %d, want %d", when, got, since, last, want)
 				}
