@@ -192,7 +192,8 @@ func follow(c *call, o *followOptions, urls string) error {
 		c.out.warn(fmt.Sprintf("--max-lag %v would block the publishers of a healthy pair, so the limit is %v", o.maxLag, standby.MinMaxLag))
 		o.MaxLagSeconds = standby.MinMaxLag.Seconds()
 	}
-	if err := c.node.Request(c.ctx, http.MethodPut, standbyPath, o.FollowRequest, &s); err != nil || c.dryRun {
+	err = c.node.Request(c.ctx, http.MethodPut, standbyPath, o.FollowRequest, &s)
+	if warnOfChecks(c.out.warn, s.Checks); err != nil || c.dryRun {
 		return err
 	}
 	return printOutcome(c, s, "This cluster is the standby of "+peerOf(s)+", and refuses clients. standby_status shows the progress.")

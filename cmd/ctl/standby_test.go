@@ -45,6 +45,7 @@ func TestStandbyCommands(t *testing.T) {
 		{"follow https://u:hunter2@a --recopy", followingJSON, "", "", exitUsage, "Pass --yes"},
 		{"follow https://u:hunter2@a,https://b --recopy -y", followingJSON, followingJSON, put + `,"recopy":true}`, 0, "standby of"},
 		{"standby_status", `{"role":"standby","queues_behind":[{"vhost":"/","name":"q","cause":"held"}]}`, "", "", 0, "queue 'q' in vhost '/' (held)"},
+		{"follow https://u:hunter2@a,https://b", unpairedJSON, `{"checks":[{"result":"warning","text":"only 1 node"}]}`, put + "}", 0, "only 1 node"},
 		{"promote", fencedJSON, "", "", exitUsage, "only if the other cluster is lost"},
 		{"standby_status", fencedJSON, "", "", 0, "Lag: nothing is copied (diverged since: 2030-01-02T03:04:05.000Z)"},
 		{"standby_status", `{"role":"primary","serving":true,"publishers_blocked":true}`, "", "", 0, "publishers are blocked"},

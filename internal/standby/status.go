@@ -62,7 +62,7 @@ type Status struct {
 
 	LocalUsers []string `json:"local_users"` // the users that are not copied
 
-	Checks []Check `json:"checks,omitempty"` // only in the response to a switchover
+	Checks []Check `json:"checks,omitempty"` // only in the response to a switchover or to follow
 }
 
 // QueueBehind is a queue that keeps the recovery point from advancing.

@@ -21,9 +21,9 @@ type Checker struct {
 	DefaultPassword string
 	// LostQueues returns the number of queues that have lost messages which a standby would keep. It may be nil.
 	LostQueues func(context.Context) (int, error)
-	// Nodes returns the cluster's size, or 0 if its level is too low to copy replica counts. It may be nil.
+	// Nodes returns the cluster's size, or 0 if its level is too low to copy replica counts.
 	Nodes func() int
-	// QueuesAbove returns the quoted names of the queues with a higher replica count. It is required with Nodes.
+	// QueuesAbove returns the quoted names of the queues with a higher replica count.
 	QueuesAbove func(count int) []string
 }
 
@@ -55,10 +55,7 @@ type login struct {
 
 // describeUncopied runs on the primary.
 func (c *Checker) describeUncopied(ctx context.Context, localUsers []string) *uncopied {
-	u := &uncopied{NonDurable: c.NonDurable(ctx), Logins: make(map[string]login)}
-	if c.Nodes != nil {
-		u.Nodes = c.Nodes()
-	}
+	u := &uncopied{NonDurable: c.NonDurable(ctx), Logins: make(map[string]login), Nodes: c.Nodes()}
 	if c.LostQueues != nil {
 		var err error
 		if u.LostQueues, err = c.LostQueues(ctx); err != nil {
@@ -123,23 +120,19 @@ func (c *Checker) checkUncopied(primary *uncopied, localUsers []string) []standb
 		checks = append(checks, check(standby.SubjectMessages, standby.CheckWarning, "The primary has lost messages of %d queue(s). "+
 			"Those that the standby has kept return with the switchover, and the old primary then needs follow --overwrite", n))
 	}
-	return slices.Concat(checks, logins, c.checkReplicas(primary.Nodes))
+	return slices.Concat(checks, logins, c.checkReplicas(c.Nodes(), primary.Nodes))
 }
 
-// checkReplicas warns of the queues that a switchover would leave with fewer replicas.
-func (c *Checker) checkReplicas(primaryNodes int) []standby.Check {
+// checkReplicas warns of the queues that have fewer replicas on a standby with the given number of nodes. It runs on either cluster.
+func (c *Checker) checkReplicas(nodes, primaryNodes int) []standby.Check {
 	const named = 5
-	if c.Nodes == nil {
-		return nil
-	}
-	nodes := c.Nodes()
 	if min(nodes, primaryNodes) == 0 {
 		return []standby.Check{check(standby.SubjectReplicas, standby.CheckUnknown, "Below cluster level 7, queues get the replica counts "+
 			"of their arguments and policies, even if an operator has changed them")}
 	}
 	if short := c.QueuesAbove(nodes); len(short) > 0 && primaryNodes > nodes {
 		return []standby.Check{check(standby.SubjectReplicas, standby.CheckWarning, "The standby has only %d node(s), so %d queue(s) have "+
-			"fewer replicas until you add nodes. These queues include %s", nodes, len(short), strings.Join(short[:min(len(short), named)], ", "))}
+			"fewer replicas until you add nodes. These queues include %.2000s", nodes, len(short), strings.Join(short[:min(len(short), named)], ", "))}
 	}
 	return nil
 }

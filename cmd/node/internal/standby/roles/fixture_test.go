@@ -86,6 +86,7 @@ func (s *site) start(t *testing.T) {
 
 func (s *site) checker() Checker {
 	return Checker{
+		Nodes: func() int { return 3 }, QueuesAbove: func(int) []string { return nil },
 		Health:     func(context.Context) *health.Cluster { return &s.health },
 		NonDurable: func(context.Context) NonDurable { return s.nonDurable },
 		User:       func(name string) (auth.User, bool) { u, exists := s.users[name]; return u, exists },

@@ -31,35 +31,43 @@ func (r *Roles) Follow(ctx context.Context, request standby.FollowRequest, calle
 	for offers := 1; errors.Is(err, errQueueDeclared) && offers < maxOffers; offers++ {
 		s, err = r.follow(ctx, &request, caller)
 	}
-	return r.describe(s, err)
+	return s, err
 }
 
-func (r *Roles) follow(ctx context.Context, request *standby.FollowRequest, caller string) (pair.State, error) {
+func (r *Roles) follow(ctx context.Context, request *standby.FollowRequest, caller string) (standby.Status, error) {
 	s, err := r.current(ctx)
 	if err != nil {
-		return s, err
+		return standby.Status{}, err
 	}
 	return r.followFrom(ctx, s, request, caller)
 }
 
 // followFrom fails if the cluster's role or generation is no longer that of s when it would begin to follow.
-func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.FollowRequest, caller string) (pair.State, error) {
+func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.FollowRequest, caller string) (standby.Status, error) {
 	o, err := r.newOffer(ctx, &s, request, caller)
 	if err != nil {
-		return s, err
+		return standby.Status{}, err
 	}
-	var accepted pair.Acceptance
+	var accepted acceptance
 	primary := pair.Peer{URLs: request.URLs, User: request.User, Password: request.Password, CACert: request.CACert}
 	err = r.call(ctx, primary, standby.CallPair, o, &accepted)
 	if dryrun.Active(ctx) && errors.Is(err, standby.ErrUnknownCall) {
 		dryrun.Unchecked(ctx, "whether the primary accepts the user and this standby, because it runs an older release or the URL's path is wrong")
-		return s, nil
+		err = nil
 	}
-	if err != nil || dryrun.Active(ctx) {
-		return s, err
+	if err == nil && !dryrun.Active(ctx) {
+		s, err = r.storeAcceptance(ctx, o, accepted.Acceptance, request)
 	}
+	status, err := r.describe(s, err)
+	for _, c := range accepted.Checks {
+		status.Checks = append(status.Checks, check(standby.SubjectReplicas, standby.Printable(c.Result), "%s", c.Text))
+	}
+	return status, err
+}
+
+func (r *Roles) storeAcceptance(ctx context.Context, o *offer, accepted pair.Acceptance, request *standby.FollowRequest) (pair.State, error) {
 	accepted.Name = clip(accepted.Name)
-	s, err = r.update(ctx, func(s *pair.State) (bool, error) {
+	s, err := r.update(ctx, func(s *pair.State) (bool, error) {
 		if _, last := r.cfg.Cluster.Queues(); o.NewCopy && last != o.Standby.Shift {
 			return false, errQueueDeclared
 		}
@@ -83,7 +91,7 @@ func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.Fo
 		return nil, err
 	}
 	queues, last := c.Queues() // before the check for data, so that a queue declared after that check is noticed
-	o := &offer{Level: c.Level(), AllowPlaintext: request.AllowPlaintext, Offer: pair.Offer{
+	o := &offer{Level: c.Level(), Nodes: r.cfg.Checker.Nodes(), AllowPlaintext: request.AllowPlaintext, Offer: pair.Offer{
 		Standby: s.Report(c.ID()), Name: clip(c.Name()), HasQueues: queues > 0, MaxLag: maxLag,
 		PrimaryURLs: request.URLs, URLs: request.OwnURLs, User: request.User, Password: request.Password,
 		CACert: request.OwnCACert,

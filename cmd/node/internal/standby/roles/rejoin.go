@@ -20,9 +20,9 @@ func (r *Roles) Rejoin(ctx context.Context, fenced pair.State, ownCACert, caller
 	case !s.SameFencing(&fenced):
 		return standby.Status{}, standby.Conflict("this cluster's role has changed meanwhile; check standby_status on both")
 	}
-	return r.describe(r.followFrom(ctx, s, &standby.FollowRequest{
+	return r.followFrom(ctx, s, &standby.FollowRequest{
 		URLs: s.Peer.URLs, User: s.Peer.User, Password: s.Peer.Password, CACert: s.Peer.CACert, OwnCACert: ownCACert,
 		MaxLagSeconds: s.MaxLag.Seconds(), Overwrite: true,
 		AllowPlaintext: true, // the operator has permitted these URLs before
-	}, caller))
+	}, caller)
 }

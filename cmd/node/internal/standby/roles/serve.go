@@ -20,11 +20,17 @@ const (
 	maxOfferBytes   = 256 << 10
 )
 
-// offer is the request of standby.CallPair. The response is a pair.Acceptance.
+// offer is the request of standby.CallPair. The response is an acceptance.
 type offer struct {
 	pair.Offer
 	Level          uint64 `json:"level"`
 	AllowPlaintext bool   `json:"allow_plaintext"`
+	Nodes          int    `json:"nodes,omitempty"` // see Checker.Nodes
+}
+
+type acceptance struct {
+	pair.Acceptance
+	Checks []standby.Check `json:"checks,omitempty"`
 }
 
 // Serve implements standby.Link.
@@ -90,7 +96,7 @@ func (r *Roles) noteFormerPromotion(ctx context.Context, report pair.Report) err
 	return err
 }
 
-func (r *Roles) serveOffer(ctx context.Context, request io.Reader) (a pair.Acceptance, err error) {
+func (r *Roles) serveOffer(ctx context.Context, request io.Reader) (a acceptance, err error) {
 	var o offer
 	if err := decode(request, maxOfferBytes, &o); err != nil {
 		return a, err
@@ -123,7 +129,8 @@ func (r *Roles) serveOffer(ctx context.Context, request io.Reader) (a pair.Accep
 	if !dryrun.Active(ctx) {
 		r.cfg.Logger.Info("standby accepted", "peer", o.Name, "urls", o.URLs, "user", o.User, "new_copy", o.NewCopy)
 	}
-	return pair.Acceptance{Primary: s.Report(c.ID()), Name: clip(c.Name()), PastIDs: a.PastIDs}, nil
+	a.Primary, a.Name, a.Checks = s.Report(c.ID()), clip(c.Name()), r.cfg.Checker.checkReplicas(o.Nodes, r.cfg.Checker.Nodes())
+	return a, nil
 }
 
 // call sends a request to the peer, and decodes the response.
