@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/source"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -40,9 +41,15 @@ func (b *builder) assembleStandby() {
 	counts := replicacount.Cluster{Meta: m}
 	copies := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory, Groups: counts.Groups})
 	parts := b.standbyParts(leaders)
+	deletions := new(source.Deletions)
+	m.Watch(func(changes []topology.Change) {
+		applied, _ := m.Mirror().Lineage(lineage.Point{})
+		m.View(func(t *topology.Topology) { deletions.Note(changes, applied.Index, t) })
+	})
 	rounds := source.New(source.Config{
 		Store: m.Pair(), Groups: leaders, Definitions: copies, Parts: parts, RecoveryEpochs: b.recoveryEpochs, Defined: b.isDefined,
 		Uses: groupUses{m}.all, MetaLineage: m.Mirror().Lineage, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
+		Unlisted: groupUses{m}.unlisted, Deletions: deletions,
 	})
 	follow := follower.New(follower.Config{
 		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View, BeginRound: leaders.BeginRound,
@@ -108,6 +115,20 @@ func (u groupUses) all() map[uint64]round.Use {
 	}
 	u.m.MQTT().Read(func(s *mqttstate.State) { uses[s.RetainedGroup()] = round.Essential })
 	return uses
+}
+
+// unlisted implements source.Config.Unlisted.
+func (u groupUses) unlisted() (recovered map[uint64]uint64, unproven []uint64) {
+	recovered = make(map[uint64]uint64)
+	for _, g := range u.m.UnlistedGroups() {
+		if g.Life > 0 {
+			recovered[g.ID] = g.Life
+		}
+		if !g.Removed() {
+			unproven = append(unproven, g.ID)
+		}
+	}
+	return recovered, unproven
 }
 
 func (u groupUses) empty(group uint64) bool { return u.all()[group] == round.Unused }

@@ -88,7 +88,7 @@ func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Cont
 	m := b.cluster.Meta
 	return unreplicated.Server{
 		Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves, Defined: b.isDefined,
-		Empty: groupUses{m}.empty,
+		Empty: groupUses{m}.empty, Unlisted: groupUses{m}.unlisted,
 	}.Serve
 }
 

@@ -23,7 +23,7 @@ type Ask struct {
 	ReportOnly bool `json:"report_only,omitempty"`
 
 	Definitions string `json:"definitions,omitempty"` // the Export.Digest that the standby has
-	// Since has the index of each of the primary's groups at the start of the last complete round.
+	// Since has the index of each of the primary's groups at the start of the last complete round. Key 0 is the meta group.
 	Since map[uint64]uint64 `json:"since,omitempty"`
 	// History is pair.Progress.History. A primary that does not have all these entries responds with no Header.History and no data.
 	History map[uint64]lineage.Point `json:"history,omitempty"`
@@ -100,6 +100,7 @@ type Header struct {
 	Unavailable []uint64 `json:"unavailable,omitempty"` // the queues whose group has not responded
 	Recovered   []uint64 `json:"recovered,omitempty"`   // the queues that a forced recovery since Ask.RecoveryEpochs has affected
 	PassedOn    []uint64 `json:"passed_on,omitempty"`   // in a partial round; see Cut.PassedOn
+	Rerouted    bool     `json:"rerouted,omitempty"`    // a route may have been removed since Ask.Since, even one that no round has copied
 }
 
 // End is the last frame of a request or a response.

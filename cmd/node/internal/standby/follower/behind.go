@@ -53,7 +53,7 @@ func (c *copier) noteBehind(p *pair.Progress, h *round.Header) error {
 	}
 	b.Unavailable = union(h.Unavailable, c.queues.unavailable)
 	omitted := union(b.Unavailable, b.Held)
-	ties := knownTies{union(omitted, b.Waiting, h.PassedOn, c.unknownRoutes()), c.cfg.Definitions.Revision()}
+	ties := knownTies{union(omitted, b.Waiting, h.PassedOn, c.unknownRoutes(h)), c.cfg.Definitions.Revision()}
 	if ties.revision != c.ties.revision || !slices.Equal(ties.queues, c.ties.queues) {
 		tied := make(map[queue.ID]bool)
 		for _, id := range ties.queues {
@@ -73,10 +73,10 @@ func (c *copier) noteBehind(p *pair.Progress, h *round.Header) error {
 	return nil
 }
 
-// unknownRoutes returns the queues that forward messages, if the standby has postponed definitions and so may not know their targets.
-// The numbers of a copy also reveal a queue that has a dead-letter exchange only on the primary.
-func (c *copier) unknownRoutes() (ids []uint64) {
-	if c.definitions.unremoved != nil {
+// unknownRoutes returns the queues that forward messages, if the standby has missed or postponed definitions and so may not know their
+// targets. The numbers of a copy also reveal a queue that has a dead-letter exchange only on the primary.
+func (c *copier) unknownRoutes(h *round.Header) (ids []uint64) {
+	if h.Rerouted || c.definitions.unremoved != nil {
 		c.cfg.View(func(t *topology.Topology) {
 			for id, p := range c.queues.positions {
 				if q := t.QueueByID(id); q != nil && (p.DeadLetter > 0 || p.Scheduled > 0 || t.Settings(q).DeadLetters) {

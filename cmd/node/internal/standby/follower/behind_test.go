@@ -80,6 +80,15 @@ func TestEveryQueueThatARecoveryMayHaveAffectedIsHeld(t *testing.T) {
 	}
 }
 
+func TestBelowLevel7TheRecoveryOfANewGroupStopsTheStandby(t *testing.T) {
+	withEmptyGroup(t, 6, func(w *world) {
+		w.set(func() { w.primaryEpochs[4] = 1 })
+		if steps := w.sleep(3 * time.Second); !w.standby.Get().Progress.Stopped || strings.Contains(steps, "remove") {
+			t.Errorf("progress %+v after %s", w.standby.Get().Progress, steps)
+		}
+	})
+}
+
 func TestTheRemovalOfAGroupHoldsNoUnavailableQueue(t *testing.T) {
 	withEmptyGroup(t, 7, func(w *world) {
 		w.set(func() { w.silent = 2; delete(w.primaryEpochs, 3) })

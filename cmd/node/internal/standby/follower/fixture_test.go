@@ -63,7 +63,9 @@ type world struct {
 	primaryNext uint64                    // of the primary's queue 2
 	copies      map[uint64]queue.Position // the standby's positions, by queue
 	deleted     bool                      // the primary has deleted queue 2
-	unnumbered  bool                      // the standby reports no position for queue 2
+	deletions   source.Deletions
+	noted       bool // deletions has that deletion, as one in group 3 of a queue with dead letters
+	unnumbered  bool // the standby reports no position for queue 2
 }
 
 // tieredBytes are the parts of a group's sizes that belong to tiered streams. The offloaded part is the standby's.
@@ -90,7 +92,9 @@ func run(t *testing.T, test func(*world)) {
 }
 
 func (w *world) newSource() *source.Source {
+	w.deletions.Note([]topology.Change{{Kind: topology.Reset}}, 0, nil)
 	return source.New(source.Config{
+		Deletions: &w.deletions, Unlisted: func() (map[uint64]uint64, []uint64) { return map[uint64]uint64{}, nil },
 		Store: w.primary, Groups: primaryGroups{groups{w}}, Definitions: definitions{w}, Parts: []round.Part{part{w}}, Now: time.Now, Uses: w.uses,
 		RecoveryEpochs: func() (m map[uint64]uint64) { w.set(func() { m = maps.Clone(w.primaryEpochs) }); return m },
 		Level:          func() (n uint64) { w.set(func() { n = w.primaryLevel }); return n },
@@ -302,6 +306,12 @@ func (d definitions) Export(context.Context) (round.Export, error) {
 	d.w.set(func() {
 		if d.w.deleted {
 			e.Digest, e.Queues = "without 2", map[queue.ID]uint64{1: 1}
+		}
+		if d.w.deleted && !d.w.noted {
+			q := &topology.Queue{ID: 2, Group: 3, Delays: "x"}
+			changes := []topology.Change{{Kind: topology.QueueAdded, Queue: q}, {Kind: topology.QueueRemoved, Queue: q}}
+			d.w.deletions.Note(changes, uint64(time.Now().UnixNano()), nil)
+			d.w.noted = true
 		}
 	})
 	return e, d.w.step("export")

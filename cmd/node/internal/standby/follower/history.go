@@ -22,8 +22,9 @@ var errOtherHistory = errors.New("the primary's history does not contain what th
 
 // checkHistory returns an error if the primary may have lost data that the standby has. It runs before anything of a round is applied.
 func checkHistory(known *pair.Progress, h *round.Header) error {
-	for _, group := range slices.Sorted(maps.Keys(known.RecoveryEpochs)) {
+	for _, group := range union(slices.Collect(maps.Keys(known.RecoveryEpochs)), slices.Collect(maps.Keys(h.RecoveryEpochs))) {
 		switch epoch, exists := h.RecoveryEpochs[group]; {
+		case len(known.RecoveryEpochs) == 0: // the first round
 		case h.Confines && group != 0: // see noteBehind; the meta group's history proves that a missing group was removed
 		case !exists:
 			return errOtherHistory

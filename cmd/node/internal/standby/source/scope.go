@@ -11,16 +11,17 @@ import (
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 )
 
-// drainWait is how long a deleted queue stays on the standby after an empty group has stopped responding.
-const drainWait = 30 * time.Second
+// decisionWait is how long a round waits for prepared transactions while an empty group is absent.
+const decisionWait = time.Second
 
 // scope holds what a round leaves out.
 type scope struct {
 	epochs    map[uint64]uint64 // of all queue groups, before any has started
 	down      []uint64          // the groups that have not responded
-	needed    []uint64          // those of them that are in use
+	absent    []uint64          // those of them that are not in use, and the unlisted groups that may not be empty
+	needed    []uint64          // the groups without which the round is partial
 	recovered map[uint64]bool   // the groups that were recovered by force or removed since the standby's last round
-	forced    bool              // one of them still exists, and so was certainly recovered
+	forced    bool              // one of them was certainly recovered
 	omitted   map[queue.ID]bool
 }
 
@@ -28,9 +29,17 @@ type scope struct {
 func (s *snapshot) findGroups(ctx context.Context) {
 	s.scope = scope{epochs: s.cfg.RecoveryEpochs(), recovered: make(map[uint64]bool), omitted: make(map[queue.ID]bool)}
 	uses, confines := s.cfg.Uses(), s.cfg.Level() >= level.Seventh
-	for group, known := range s.request.RecoveryEpochs {
-		if epoch, exists := s.epochs[group]; group != 0 && (!exists || epoch != known) {
-			s.recovered[group], s.forced, confines = true, s.forced || exists, confines && uses[group] != round.Essential
+	s.header.RecoveryEpochs, s.absent = s.cfg.Unlisted()
+	all, known := s.header.RecoveryEpochs, s.request.RecoveryEpochs
+	maps.Copy(all, s.epochs)
+	for group := range known {
+		if _, exists := all[group]; group != 0 && !exists {
+			s.recovered[group] = true
+		}
+	}
+	for group, epoch := range all {
+		if len(known) > 0 && epoch != known[group] { // also if the standby has never seen the group
+			s.recovered[group], s.forced, confines = true, true, confines && uses[group] != round.Essential
 		}
 	}
 	groups := slices.Sorted(maps.Keys(s.epochs))
@@ -41,14 +50,29 @@ func (s *snapshot) findGroups(ctx context.Context) {
 			s.groups = append(s.groups, &groupCapture{id: group})
 		} else if uses[group] != round.Unused {
 			s.needed = append(s.needed, group)
-		} else if s.silent[group].IsZero() {
-			s.silent[group] = time.Now()
+		} else {
+			s.absent = append(s.absent, group)
 		}
 	}
-	maps.DeleteFunc(s.silent, func(group uint64, _ time.Time) bool { return !slices.Contains(s.down, group) })
+	if confines && len(s.needed) == 0 && len(s.absent) > 0 && !s.canStart(ctx) {
+		s.needed = s.absent
+	}
 	if s.header.Confines, s.header.At = confines, s.cfg.Now(); !confines { // the wait for a group is no lag of the others
 		clear(s.recovered)
 	}
+}
+
+// canStart reports whether all prepared transactions end in time. Even a group without queues can have the decision of one.
+func (s *snapshot) canStart(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, decisionWait)
+	defer cancel()
+	return each(s.groups, func(g *groupCapture) error {
+		capture, err := s.cfg.Groups.Start(ctx, g.id, s.request.Since[g.id])
+		if err == nil {
+			capture.Close()
+		}
+		return err
+	}) == nil
 }
 
 // findQueues decides which queues the round leaves out, once it has the definitions.
@@ -76,34 +100,23 @@ func (s *snapshot) findQueues(ctx context.Context, positions map[queue.ID]queue.
 			}
 		}
 	}
-	if draining := s.findDraining(positions); h.Confines {
-		h.Unavailable = append(h.Unavailable, draining...)
-	} else if len(draining) > 0 {
+	rerouted, draining := s.cfg.Deletions.after(s.request.Since[0], s.absent, s.cfg.Logger)
+	if draining && !h.Confines {
 		s.blocked = errDraining
 	}
-	h.Partial = len(s.needed)+len(s.omitted)+len(h.Unavailable)+len(s.request.Report.Behind.Held) > 0 // a held copy outlasts its queue
+	held := s.request.Report.Behind.Held // a held copy outlasts its queue
+	h.Partial, h.Rerouted = len(s.needed)+len(s.omitted)+len(held) > 0 || (draining && h.Confines), rerouted
 	for group := range s.recovered {
-		if _, exists := s.epochs[group]; !exists && h.Partial { // it may have been recovered first, so the next round checks again
+		if _, exists := h.RecoveryEpochs[group]; !exists && h.Partial { // it may have been recovered first, so the next round checks again
 			h.RecoveryEpochs[group] = s.request.RecoveryEpochs[group]
 		}
 	}
 	return nil
 }
 
-// findDraining returns the deleted queues that the standby still has, if a silent empty group may have their pending dead letters.
-func (s *snapshot) findDraining(positions map[queue.ID]queue.Position) (deleted []uint64) {
-	if slices.ContainsFunc(slices.Collect(maps.Values(s.silent)), func(since time.Time) bool { return time.Since(since) < drainWait }) {
-		for id := range positions {
-			if _, exists := s.export.Queues[id]; !exists {
-				deleted = append(deleted, uint64(id))
-			}
-		}
-	}
-	return deleted
-}
-
 // findRenumbered returns the queues whose numbers are in a later recovery epoch than those of their copies. After a forced recovery, these
-// include the queues that have since moved out of the recovered group.
+// include the queues that have since moved out of the recovered group. Even an empty copy counts then, because a queue that feeds it may have
+// the last copy of a lost message. A removed group with an unknown epoch counts only for the copies that have data.
 func (s *snapshot) findRenumbered(ctx context.Context, positions map[queue.ID]queue.Position) (map[queue.ID]bool, error) {
 	found := make(map[queue.ID]bool)
 	if len(s.recovered) == 0 {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
@@ -22,15 +21,10 @@ type session struct {
 	token     string // names the positions
 	positions map[queue.ID]queue.Position
 	bytes     int64 // memory of the positions
-
-	at      time.Time            // the Header.At of the last round
-	defined map[queue.ID]uint64  // its queues
-	silent  map[uint64]time.Time // since when each empty group has not responded
 }
 
 func newSession(memory *budget.Budget) *session {
 	s := &session{memory: memory.Account(budget.Caches, ""), in: round.FrameReader{Memory: memory.Account(budget.Receiving, "")}}
-	s.silent = make(map[uint64]time.Time)
 	s.memory.Set(round.CodecBytes)
 	return s
 }
@@ -68,22 +62,20 @@ func (s *session) update(r *round.Request) bool {
 		s.positions[p.Queue] = p.Position
 		s.bytes += sizeOf(p.Position)
 	}
-	if s.token, r.Positions = r.Token, nil; s.defined != nil && r.Report.Point.Equal(s.at) { // the standby has completed that round
-		s.prune()
-	}
+	s.token, r.Positions = r.Token, nil
 	s.memory.Set(round.CodecBytes + s.bytes)
 	return true
 }
 
 func sizeOf(p queue.Position) int64 { return round.PositionBytes + int64(len(p.Rest)) }
 
-// prune forgets the positions of the queues that the last round has deleted.
-func (s *session) prune() {
-	if len(s.positions) <= len(s.defined) {
+// prune forgets the positions of deleted queues.
+func (s *session) prune(defined map[queue.ID]uint64) {
+	if len(s.positions) <= len(defined) {
 		return
 	}
 	maps.DeleteFunc(s.positions, func(id queue.ID, p queue.Position) bool {
-		_, exists := s.defined[id]
+		_, exists := defined[id]
 		if !exists {
 			s.bytes -= sizeOf(p)
 		}

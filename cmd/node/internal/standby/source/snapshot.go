@@ -24,7 +24,6 @@ type snapshot struct {
 	cfg     *Config
 	request *round.Request
 	pair    pair.State
-	silent  map[uint64]time.Time // see session
 	scope
 
 	header round.Header
@@ -57,6 +56,8 @@ func (s *snapshot) take(ctx context.Context, positions map[queue.ID]queue.Positi
 	if len(s.request.Cursors) < len(s.cfg.Parts) {
 		return fmt.Errorf("%w: the standby cannot copy all of the primary's state; upgrade the standby", standby.ErrConflict)
 	}
+	applied, _ := s.cfg.MetaLineage(lineage.Point{})
+	s.header.Indexes = map[uint64]uint64{0: applied.Index}
 	s.findGroups(ctx)
 	ctx = round.Skipping(ctx, s.needed)
 	if err := s.start(ctx); err != nil {
@@ -115,12 +116,10 @@ func (s *snapshot) readDefinitions(ctx context.Context) (err error) {
 	if s.export, err = s.cfg.Definitions.Export(ctx); err != nil {
 		return err
 	}
-	epochs := s.cfg.RecoveryEpochs()
-	if !maps.Equal(epochs, s.epochs) {
+	if !maps.Equal(s.cfg.RecoveryEpochs(), s.epochs) {
 		return errGroupsChanged
 	}
-	epochs[0] = s.export.RecoveryEpoch
-	s.header.RecoveryEpochs, s.header.Definitions = epochs, s.export.Digest
+	s.header.RecoveryEpochs[0], s.header.Definitions = s.export.RecoveryEpoch, s.export.Digest
 	return nil
 }
 
@@ -146,7 +145,6 @@ var errDraining = errors.New("a deleted queue on the primary still has messages 
 
 func (s *snapshot) summarize() {
 	final := s.pair.Frozen && s.pair.Switchover.Active && !s.header.Partial
-	s.header.Indexes = make(map[uint64]uint64, len(s.groups))
 	for _, g := range s.groups {
 		started := &g.started
 		s.header.Indexes[g.id] = started.Index

@@ -40,13 +40,17 @@ type Config struct {
 	Parts       []round.Part
 	// RecoveryEpochs returns the number of forced recoveries of each queue group, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
-	Uses           func() map[uint64]round.Use
-	MetaLineage    func(earlier lineage.Point) (last lineage.Point, contained bool) // see meta.MirrorStore.Lineage
-	Defined        func(queue.ID) bool                                              // reports whether a queue is in this node's definitions
-	Level          func() uint64
-	Now            func() time.Time // the cluster time
-	Memory         *budget.Budget
-	Logger         *slog.Logger
+	// Unlisted describes the groups that RecoveryEpochs no longer lists. It returns a new map with the epochs of those that were recovered by
+	// force, and the IDs of those that no leader has found empty yet.
+	Unlisted    func() (recovered map[uint64]uint64, unproven []uint64)
+	Deletions   *Deletions
+	Uses        func() map[uint64]round.Use
+	MetaLineage func(earlier lineage.Point) (last lineage.Point, contained bool) // see meta.MirrorStore.Lineage
+	Defined     func(queue.ID) bool                                              // reports whether a queue is in this node's definitions
+	Level       func() uint64
+	Now         func() time.Time // the cluster time
+	Memory      *budget.Budget
+	Logger      *slog.Logger
 }
 
 // Source serves rounds.
@@ -101,12 +105,12 @@ func (s *Source) Serve(ctx context.Context, body io.Reader, response standby.Res
 		s.logBreak(session.respondEmpty(response, round.Header{Resend: !request.ReportOnly}))
 		return nil
 	}
-	r, err := takeBesideMoves(ctx, snapshot{cfg: &s.cfg, request: request, pair: p, silent: session.silent}, session.positions)
+	r, err := takeBesideMoves(ctx, snapshot{cfg: &s.cfg, request: request, pair: p}, session.positions)
 	if err != nil {
 		return err
 	}
 	defer r.close()
-	session.at, session.defined = r.header.At, r.export.Queues
+	session.prune(r.export.Queues)
 	s.logBreak(r.send(ctx, &session.out, response))
 	return nil
 }

@@ -3,6 +3,7 @@ package unreplicated
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 
 	"github.com/warrenmq/warren/internal/broker/standby/round"
@@ -28,14 +29,14 @@ func copyOf(s *pair.State) *standbyCopy {
 // isIntact reports whether this cluster has lost nothing that its standby has copied: it was not recovered by force, has not returned
 // from a copy of its disks, and has no lost messages. Only a round would have told the standby, and the link may have been down since.
 func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
-	epochs := s.RecoveryEpochs()
+	epochs, _ := s.Unlisted()
+	maps.Copy(epochs, s.RecoveryEpochs())
 	epochs[0] = s.Meta.RecoveryEpoch()
-	for group, copied := range c.RecoveryEpochs {
-		if epoch, exists := epochs[group]; !exists || epoch != copied {
-			return false, nil
-		}
-	}
-	if _, contained := s.Meta.Lineage(c.History[0]); !contained {
+	maps.DeleteFunc(epochs, func(group, epoch uint64) bool { // a new group matters only if it was recovered
+		_, known := c.RecoveryEpochs[group]
+		return !known && epoch == 0
+	})
+	if _, contained := s.Meta.Lineage(c.History[0]); !contained || !maps.Equal(epochs, c.RecoveryEpochs) {
 		return false, nil
 	}
 	lostRetained := uint64(0)

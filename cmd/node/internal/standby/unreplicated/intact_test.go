@@ -49,6 +49,8 @@ func TestAStandbyHasNothingToSaveOnlyIfItsPrimaryHasLostNothing(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"intact":                   func(*world) {},
 		"a recovered queue group":  func(w *world) { w.epochs[2]++ },
+		"a recovered new group":    func(w *world) { w.epochs[3]++ },
+		"a recovered, removed one": func(w *world) { w.removed = map[uint64]uint64{4: 1} },
 		"a recovered meta group":   func(w *world) { w.metaEpoch++ },
 		"a missing group":          func(w *world) { delete(w.epochs, 2) },
 		"an earlier queue group":   func(w *world) { w.last[1] = 4 },

@@ -83,6 +83,7 @@ type Server struct {
 	Meta   Meta
 	// RecoveryEpochs returns a new map with the number of forced recoveries of each queue group, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
+	Unlisted       func() (recovered map[uint64]uint64, unproven []uint64) // see source.Config
 	// Empty reports whether a queue group is not in use.
 	Empty func(group uint64) bool
 	// Moves returns the number of ended moves of each queue that has any, after a read barrier.

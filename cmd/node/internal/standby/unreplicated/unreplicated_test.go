@@ -29,6 +29,8 @@ func (*response) Flush() error { return nil }
 
 // world is a fenced cluster and its new primary, whose queue IDs are higher by 10.
 type world struct {
+	removed map[uint64]uint64 // the epochs of the removed groups that were recovered
+
 	fenced, primary store
 	groupErr        error
 	lostBytes       int
@@ -67,6 +69,7 @@ func (w *world) PromotedPositions(_ context.Context, group uint64) ([]round.Queu
 func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte) (io.ReadCloser, error) {
 	var out response
 	server := Server{Store: &w.primary, Groups: w, Meta: w, RecoveryEpochs: func() map[uint64]uint64 { return maps.Clone(w.epochs) }}
+	server.Unlisted = func() (map[uint64]uint64, []uint64) { return maps.Collect(maps.All(w.removed)), nil }
 	server.Moves = func(context.Context) (map[queue.ID]uint64, error) { return map[queue.ID]uint64{11: w.moves}, nil }
 	server.Defined = func(id queue.ID) bool { return id != w.undefined }
 	if err := server.Serve(ctx, bytes.NewReader(request), &out); err != nil {
