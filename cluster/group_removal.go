@@ -22,6 +22,9 @@ import (
 // commit of a declaration or a move.
 const removalDelay = 10 * time.Second
 
+// discardDelay lets a replica that has just caught up mark itself as empty, before the others are deleted.
+const discardDelay = removalDelay + 2*groupsEvery
+
 // keyRemoved is the stable store key that marks a replica of a removed group as empty. Its value is the index after the replica's log.
 var keyRemoved = []byte("Removed")
 
@@ -45,13 +48,18 @@ type removalStep struct {
 
 // due reports whether a step was also due in each pass of the last removalDelay.
 func (r *GroupRemoval) due(name string, info meta.GroupInfo) bool {
+	return r.dueFor(name, info) >= removalDelay
+}
+
+// dueFor returns how long a step has been due without a break.
+func (r *GroupRemoval) dueFor(name string, info meta.GroupInfo) time.Duration {
 	step := removalStep{name, info.ID, info.Life}
 	since, known := r.before[step]
 	if !known {
 		since = time.Now()
 	}
 	r.since[step] = since
-	return time.Since(since) >= removalDelay
+	return time.Since(since)
 }
 
 // unproven returns the unlisted groups that no leader has found empty yet. Their replicas keep running.
@@ -178,19 +186,22 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 		return r.relist(ctx, g, info)
 	}
 	s := replica.Status()
-	others := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool {
+	others := slices.DeleteFunc(slices.Concat(s.Replicas, s.Learners), func(id string) bool {
 		return id == g.self || g.forgotten(id) || r.hasNoData(ctx, g, id, info.ID)
 	})
-	spare, err := r.markIfEmpty(ctx, g, info, replica)
+	empty, err := r.markIfEmpty(ctx, g, info, replica)
+	stranded := s.Leader == "" && len(others)+1 <= len(s.Replicas)/2
 	switch {
 	case err != nil:
 		return err
-	case !spare && s.Leader == "" && len(others)+1 <= len(s.Replicas)/2:
+	case !info.Hosts(g.self) && stranded && s.Last <= info.EmptyAt && peer.RecoveryEpochOf(s.Term) <= info.Life: // the group had replaced it
+	case !empty && stranded:
 		r.reportKept(info)
 		return nil
-	case !spare, slices.ContainsFunc(others, func(id string) bool { return !r.caughtUp(ctx, id, info, s.Last) }):
+	case !empty, !stranded && slices.ContainsFunc(others, func(id string) bool { return !r.caughtUp(ctx, id, info, s.Last) }):
 		return nil
-	case !r.due("discard", info) || !g.current(ctx):
+	}
+	if r.dueFor("discard", info) < discardDelay || !g.current(ctx) {
 		return nil
 	}
 	if now, _ := r.Meta.Group(info.ID); now.EmptyAt != info.EmptyAt {

@@ -227,7 +227,9 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		return s.standAlone(body.Stand)
 	case *pb.MetaCommand_Renew:
 		eff.groups = true
-		groupRemover{s}.relist(body.Renew.GetGroup(), eff)
+		if g, _ := (groupRemover{s}).find(body.Renew.GetGroup()); g.Removed() && body.Renew.GetLife() > g.Life {
+			groupRemover{s}.relist(g.ID, eff)
+		}
 		return topology.Result{}, s.forceRecovery(body.Renew)
 	case *pb.MetaCommand_SetPair:
 		return topology.Result{}, s.setPair(body.SetPair, eff)

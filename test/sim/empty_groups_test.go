@@ -6,11 +6,14 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cluster/group"
 )
 
 // defaultGroups is the number of groups in a new cluster of three nodes.
@@ -59,10 +62,69 @@ func TestEmptiedGroupsAreRemovedAlsoFromANodeThatReturnsLater(t *testing.T) {
 			t.Errorf("the new group has the ID %d, and the removed one had %d", again.Group, first.Group)
 		}
 		c.awaitMessages(t, m, "q", "1 2 3 4 5")
-		if report := m.request(http.MethodGet, "/api/warren/stuck", "").Body.String(); strings.Contains(report, "disk_reverted") {
-			t.Errorf("a removal was taken for a revert: %s", report)
-		}
+		c.expectNoRevert(t)
 	})
+}
+
+func (c *Cluster) expectNoRevert(t *testing.T) {
+	t.Helper()
+	if report := c.Machines[0].request(http.MethodGet, "/api/warren/stuck", "").Body.String(); strings.Contains(report, "disk_reverted") {
+		t.Errorf("a removal was taken for a revert: %s", report)
+	}
+}
+
+func TestAReplicaThatARemovedGroupHadReplacedIsDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCluster(t, *seed, 5)
+		defer c.finish(t)
+		c.Start()
+		if !c.AwaitReady(time.Minute) {
+			return
+		}
+		time.Sleep(15 * time.Second)
+		m := c.Machines[0]
+		p := c.Publisher("p", m)
+		p.fillQueue("four", withReplicas(4), "1")
+		id := groupOf(m, "four").ID
+		has := func(m *Machine) bool {
+			return m.Node() != nil && slices.ContainsFunc(m.Node().Replicas(), func(g *group.Group) bool { return g.Status().ID == id })
+		}
+		late := c.Machines[1+slices.IndexFunc(c.Machines[1:], has)]
+		late.Kill()
+		c.Await(15*time.Minute, "the replica is rebuilt on another node", func() bool {
+			time.Sleep(10 * time.Second)
+			return !slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m != late && !has(m) })
+		})
+		time.Sleep(10 * time.Second)
+		p.Must(&wire.QueueDelete{Queue: "four"})
+		c.Await(2*time.Minute, "the other replicas are deleted", func() bool { return !slices.ContainsFunc(c.Machines, has) })
+		late.Start()
+		time.Sleep(time.Minute)
+		if has(late) {
+			t.Error("the replaced replica is kept")
+		}
+		c.expectNoRevert(t)
+	})
+}
+
+// A restarted replica cannot apply its log once the others are deleted.
+func TestARestartDuringTheRemovalOfAGroupLeavesNoReplica(t *testing.T) {
+	for after := 12 * time.Second; after < 45*time.Second; after += 8 * time.Second {
+		t.Run(after.String(), func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				p := c.Publisher("p", c.Machines[0])
+				p.fillQueue("five", withReplicas(5), "1")
+				p.Must(&wire.QueueDelete{Queue: "five"})
+				time.Sleep(after)
+				c.Machines[2].Kill()
+				time.Sleep(30 * time.Second)
+				c.Machines[2].Start()
+				time.Sleep(10 * time.Second)
+				c.awaitDefaultGroups()
+				c.expectNoRevert(t)
+			})
+		})
+	}
 }
 
 func TestAnEmptyGroupOnADeadNodeHoldsUpNothing(t *testing.T) {
