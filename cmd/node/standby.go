@@ -54,7 +54,7 @@ func (b *builder) assembleStandby() {
 	follow := follower.New(follower.Config{
 		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View, BeginRound: leaders.BeginRound,
 		RecoveryEpochs: b.recoveryEpochs, MetaRecoveryEpoch: m.Mirror().RecoveryEpoch, DiskShortage: b.diskShortage, Reverts: b.cluster.Reverts,
-		Uses: groupUses{m}.all, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
+		Uses: groupUses{m}.all, Unlisted: groupUses{m}.unlisted, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 		NewWriter: func(p pair.State) round.Writer {
 			return queuecopy.NewWriter(queuecopy.WriterConfig{
 				Epoch: p.Epoch, Shift: p.Shift, Propose: leaders.Propose, Memory: memory, Readdress: convert.Converter{}.ShiftQueue,

@@ -131,7 +131,9 @@ func (c *copier) ask(ctx context.Context) (round.Header, io.ReadCloser, error) {
 }
 
 func (c *copier) newRequest() *round.Request {
-	p, epochs := &c.progress, c.cfg.RecoveryEpochs()
+	p := &c.progress
+	epochs, _ := c.cfg.Unlisted() // after a switchover, the rounds of this cluster name these groups too
+	maps.Copy(epochs, c.cfg.RecoveryEpochs())
 	epochs[0] = c.cfg.MetaRecoveryEpoch()
 	return &round.Request{Ask: round.Ask{
 		Pair: c.pair.ID, Generation: c.pair.Generation, Level: c.cfg.Level(),

@@ -120,6 +120,7 @@ func (w *world) newFollower(s *source.Source) *follower.Follower {
 		BeginRound:        func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
 		View:              func(read func(*topology.Topology)) { read(defined) },
 		RecoveryEpochs:    func() (m map[uint64]uint64) { w.set(func() { m = map[uint64]uint64{1: w.recoveries, 2: 0} }); return m },
+		Unlisted:          func() (map[uint64]uint64, []uint64) { return map[uint64]uint64{9: 1}, nil },
 		Uses:              w.uses,
 		MetaRecoveryEpoch: func() uint64 { return 0 },
 		DiskShortage:      func() (n uint64) { w.set(func() { n = w.shortage }); return n },

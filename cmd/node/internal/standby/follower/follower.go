@@ -43,6 +43,7 @@ type Config struct {
 	View        func(func(*topology.Topology))
 	// RecoveryEpochs returns the number of forced recoveries of each of the standby's queue groups, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64
+	Unlisted       func() (recovered map[uint64]uint64, unproven []uint64) // see source.Config
 	Uses           func() map[uint64]round.Use
 	// MetaRecoveryEpoch is the same for the meta group.
 	MetaRecoveryEpoch func() uint64

@@ -55,6 +55,16 @@ func TestTheSizeOfARoundIsAnnounced(t *testing.T) {
 	})
 }
 
+// After a switchover, this cluster's rounds name its removed groups too, and their recoveries must not count as new.
+func TestThePrimaryLearnsTheEpochsOfRemovedGroups(t *testing.T) {
+	run(t, func(w *world) {
+		w.sleep(5 * time.Second)
+		if epochs := w.primary.Get().Progress.RecoveryEpochs; epochs[9] != 1 {
+			t.Errorf("recovery epochs = %v, want 1 for the removed group 9", epochs)
+		}
+	})
+}
+
 func TestTheFirstCopyDeletesOldQueuesAtOnce(t *testing.T) {
 	run(t, func(w *world) { w.expect(time.Second, primarySteps+"import and delete, "+standbySteps) })
 }

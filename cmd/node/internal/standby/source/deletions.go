@@ -37,6 +37,7 @@ func (d *Deletions) Note(changes []topology.Change, index uint64, t *topology.To
 			d.route, d.queues, d.forwarding = index, map[uint64]deletion{0: {index, time.Now()}}, make(map[queue.ID]bool)
 		case q != nil && q.Group == 0:
 		case c.Kind == topology.QueueRemoved && d.forwarding[q.ID]:
+			d.merge()
 			d.route, d.queues[q.Group] = index, deletion{max(index, 1), time.Now()} // the index is 0 below level 6
 			delete(d.forwarding, q.ID)
 		case c.Kind == topology.QueueAdded, c.Kind == topology.QueueChanged:
@@ -52,6 +53,16 @@ func (d *Deletions) Note(changes []topology.Change, index uint64, t *topology.To
 	}
 }
 
+// merge replaces the deletions that have expired by one for all groups, so that a node that serves no rounds does not collect them.
+func (d *Deletions) merge() {
+	for group, last := range d.queues {
+		if all := d.queues[0]; group != 0 && time.Since(last.at) >= drainWait {
+			d.queues[0] = deletion{max(all.index, last.index), all.at}
+			delete(d.queues, group)
+		}
+	}
+}
+
 // after reports whether an entry after the index since has removed a route, or a queue that one of the absent groups may still be draining.
 func (d *Deletions) after(since uint64, absent []uint64, logger *slog.Logger) (route, draining bool) {
 	d.mu.Lock()
@@ -62,7 +73,7 @@ func (d *Deletions) after(since uint64, absent []uint64, logger *slog.Logger) (r
 			draining = draining || unproven
 		} else if delete(d.queues, group); unproven {
 			logger.Warn("the standby no longer waits for empty queue groups without a leader; "+
-				"it lacks any pending dead letters of their deleted queues", "queue_groups", absent)
+				"if queues were deleted in them, it lacks their pending dead letters", "queue_groups", absent)
 		}
 	}
 	return d.route > since, draining

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -67,7 +68,7 @@ func (s *snapshot) canStart(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, decisionWait)
 	defer cancel()
 	return each(s.groups, func(g *groupCapture) error {
-		capture, err := s.cfg.Groups.Start(ctx, g.id, s.request.Since[g.id])
+		capture, err := s.cfg.Groups.Start(ctx, g.id, math.MaxUint64) // copies no index
 		if err == nil {
 			capture.Close()
 		}
