@@ -16,6 +16,7 @@ type export struct {
 	definitions []definition
 	exclusive   []definition // exclusive queues and their bindings
 	exact       bool         // true if argument types and binding order are included; earlier releases omit both
+	counted     bool         // true if replica counts are included; releases before 0.6.0 neither export nor import them
 	nodes       int64        // the size of the exported cluster if it is less than 3, and otherwise 0
 }
 
@@ -38,7 +39,20 @@ func parseExport(text []byte) (e export, err error) {
 	if e.exclusive, err = parseLists(extra, "exclusive_"); err != nil {
 		return e, err
 	}
-	e.definitions, err = parseLists(file, "")
+	if e.definitions, err = parseLists(file, ""); err != nil {
+		return e, err
+	}
+	replicated, err := parseLists(extra, "replicated_")
+	counts := make(map[string]any)
+	e.counted = extra["replicated_queues"] != nil
+	for _, d := range replicated {
+		counts[d.String()] = d.fields["replicas"]
+	}
+	for _, d := range e.definitions {
+		if d.list == "queues" && counts[d.String()] != nil {
+			d.fields["replicas"] = counts[d.String()]
+		}
+	}
 	return e, err
 }
 
@@ -48,6 +62,9 @@ func (d definition) isTypedBinding() bool {
 
 // adapt makes the backup's definitions comparable with the cluster's when only one side includes argument types (see export.exact).
 func (e export) adapt(live export, queues []restore.Queue) error {
+	for i := 0; !live.counted && i < len(e.definitions); i++ {
+		delete(e.definitions[i].fields, "replicas")
+	}
 	switch {
 	case !live.exact && slices.ContainsFunc(e.definitions, definition.isTypedBinding):
 		return errors.New("the node cannot restore the typed binding arguments of this backup; connect to an upgraded node")

@@ -7,9 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -92,4 +94,50 @@ func readBackup(t *testing.T, data []byte, visit func(backup.Record)) (format ui
 		check(t, err)
 		visit(record)
 	}
+}
+
+// A released warrenctl compares every field of a queue that it does not know, so a new field must not be in the queue's entry.
+func TestBackupsWorkInBothDirectionsDuringAnUpgrade(t *testing.T) {
+	someReleases(t, func(r release) bool { return r.level >= level.Sixth }, func(t *testing.T, released, current build) {
+		start := func(b build) *cluster.Node {
+			w := newCluster(t, b, cluster.Options{Size: 1})
+			check(t, w.Serve(within(t, testPatience)))
+			return w.Nodes[0]
+		}
+		mixed := newCluster(t, released, cluster.Options{Size: 2})
+		source := mixed.Nodes[0]
+		source.Become(current.binary)
+		check(t, mixed.Serve(within(t, testPatience)))
+		call(t, source, "PUT", "/queues/%2F/usual", `{"durable":true}`)
+		call(t, source, "PUT", "/queues/%2F/single", `{"durable":true,"arguments":{"x-queue-type":"quorum","x-quorum-initial-group-size":1}}`)
+		connect(t, source).publish("", "usual", text("1"))
+		export := encode(t, call(t, source, "GET", "/definitions/%2F", ""))
+		if strings.Count(export, `"replicas"`) != 1 {
+			t.Errorf("the export lacks the replica count: %s", export)
+		}
+		files := make(map[string]string)
+		for _, tool := range []build{released, current} {
+			files[tool.binary] = filepath.Join(t.TempDir(), "mixed.backup")
+			tool.ctl(t, source, "backup", files[tool.binary])
+		}
+		for _, server := range []build{released, current} {
+			n := start(server)
+			for _, tool := range []build{released, current} {
+				for _, file := range files {
+					call(t, n, "PUT", "/queues/%2F/usual", `{"durable":true}`)
+					for range 2 { // the second run resumes the first
+						if out := tool.ctl(t, n, "restore", "--vhost", "/", file); strings.Contains(out.stdout+out.stderr, "unknown field") {
+							t.Errorf("the restore reports %+v", out)
+						}
+					}
+					awaitLength(t, n, "%2F", "usual", 1)
+					call(t, n, "DELETE", "/queues/%2F/usual", "")
+					call(t, n, "DELETE", "/queues/%2F/single", "")
+				}
+			}
+			call(t, n, "POST", "/definitions/%2F", export)
+			awaitLength(t, n, "%2F", "single", 0)
+			check(t, n.Kill())
+		}
+	})
 }

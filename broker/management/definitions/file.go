@@ -90,7 +90,24 @@ func parseDefinitions(file []byte) (definitionsFile, error) {
 	vhosts, _ := d.list("vhosts")
 	d.fromCtl = f["rabbitmq_version"] != nil && f["product_name"] == nil && len(vhosts) > 0 &&
 		!slices.ContainsFunc(vhosts, func(v any) bool { return spec.ObjectOf(v)["limits"] == nil })
+	d.addReplicaCounts()
 	return d, nil
+}
+
+// addReplicaCounts copies the counts of an exact export into the queues' entries, unless an entry has its own.
+func (d definitionsFile) addReplicaCounts() {
+	key := func(q spec.Object) string { return fmt.Sprintf("%q", []any{q["vhost"], q["name"], q["escaped"]}) }
+	counts := make(map[string]any)
+	replicated, _ := spec.ObjectOf(d.Object["exact"])["replicated_queues"].([]any)
+	for _, v := range replicated {
+		counts[key(spec.ObjectOf(v))] = spec.ObjectOf(v)["replicas"]
+	}
+	queues, _ := d.list("queues")
+	for _, v := range queues {
+		if q := spec.ObjectOf(v); q["replicas"] == nil && q != nil && counts[key(q)] != nil {
+			q["replicas"] = counts[key(q)]
+		}
+	}
 }
 
 // fromRabbitMQ reports whether RabbitMQ has exported the file. Warren's exports have RabbitMQ's version fields too.

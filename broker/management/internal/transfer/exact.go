@@ -19,6 +19,8 @@ type exactDefinitions struct {
 	Exact struct {
 		Queues   []any `json:"exclusive_queues,omitempty"`
 		Bindings []any `json:"exclusive_bindings,omitempty"`
+		// Replicated has the replica counts. In a queue's own entry, warrenctl 0.5.0 would take the count for a different definition.
+		Replicated []any `json:"replicated_queues"`
 		// Nodes is set if the cluster is too small for the usual three replicas. An import into a cluster of this size loses none.
 		Nodes int `json:"nodes,omitempty"`
 	} `json:"exact"`
@@ -34,13 +36,19 @@ type exactDefinitions struct {
 	Bindings         []any `json:"bindings"`
 }
 
+type replicatedQueue struct {
+	Name     string `json:"name"`
+	VHost    string `json:"vhost,omitempty"`
+	Replicas int    `json:"replicas"`
+}
+
 type exactArguments struct {
 	Typed  map[string]any `json:"typed_arguments,omitempty"`
 	Legacy bool           `json:"legacy_arguments,omitempty"`
 }
 
 func (q queueDefinition) exact() any {
-	q.Replicas = q.count
+	q.Replicas = 0
 	return struct {
 		queueDefinition
 		exactArguments
@@ -79,6 +87,7 @@ func (d DefinitionsJSON) Exact() exactDefinitions {
 		Queues: exactList(&d.Queues), Exchanges: exactList(&d.Exchanges), Bindings: exactList(&bindings),
 	}
 	e.Exact.Queues, e.Exact.Bindings = exactList(&d.exclusiveQueues), exactList(&d.exclusiveBindings)
+	e.Exact.Replicated = exactList(&d.replicated)
 	if d.nodes < 3 {
 		e.Exact.Nodes = d.nodes
 	}

@@ -78,6 +78,7 @@ type DefinitionsJSON struct {
 	// These fields appear only in the exact export format.
 	exclusiveQueues   []queueDefinition
 	exclusiveBindings []bindingDefinition
+	replicated        []replicatedQueue
 
 	replicas func(*topology.Topology, *topology.Queue) (count int, implied bool)
 	nodes    int
@@ -114,7 +115,6 @@ type queueDefinition struct {
 	Replicas int `json:"replicas,omitempty"`
 
 	stored *topology.Queue
-	count  int // for the exact format, which never omits Replicas
 }
 
 type exchangeDefinition struct {
@@ -246,10 +246,13 @@ func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 			list = &d.exclusiveQueues
 		}
 		if !topology.IsReplyQueue(q.Name) {
-			x := queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), 0, q, 0}
-			var implied bool
-			if x.count, implied = d.replicas(t, q); !implied {
-				x.Replicas = x.count
+			x := queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), 0, q}
+			count, implied := d.replicas(t, q)
+			if !implied {
+				x.Replicas = count
+			}
+			if count > 0 {
+				d.replicated = append(d.replicated, replicatedQueue{q.Name, exportedName, count})
 			}
 			*list = append(*list, x)
 		}
