@@ -36,8 +36,7 @@ const (
 	quietPatience = 500 * time.Millisecond
 	// relocationPoll is how often a hold checks whether the queue is quiet, and the least time between two requests to an edge.
 	relocationPoll = 2 * time.Millisecond
-	// deadLetterPatience is how long a hold waits for the dead letters in flight, while deliveries go on. By then, the router has
-	// reported which targets have them.
+	// deadLetterPatience limits the wait for the dead letters in flight, of which there are none after Engine.PauseDeadLetters.
 	deadLetterPatience = 2500 * time.Millisecond
 )
 
@@ -113,14 +112,18 @@ func (e *Engine) refuseRelocated(at *attachment, r Request) bool {
 	return true
 }
 
+// PauseDeadLetters stops a queue's dead-lettering until ctx ends, unless a target's response is overdue. It returns those targets, and then
+// 0 if other responses are outstanding. Repeat it before Hold until it returns none, or the next leader may repeat a dead letter.
+func (e *Engine) PauseDeadLetters(ctx context.Context, id queue.ID) (awaited []queue.ID, err error) {
+	return callQueue(ctx, e, id, func(q *queueRuntime, done func([]queue.ID, error)) { done(q.deadLetters.Pause(ctx), nil) })
+}
+
 // Hold stops all changes to a queue for the move with the given number. After an error, the queue may or may not be held.
 func (e *Engine) Hold(ctx context.Context, id queue.ID, number uint64) error {
 	_, err := callQueue(ctx, e, id, func(q *queueRuntime, done func(any, error)) {
-		if q.deadLetters.Paused {
-			done(nil, fmt.Errorf("%w: an earlier hold has not ended", ErrUnavailable))
-			return
-		}
-		q.deadLetters.Paused = true
+		q.holding = true
+		e.holds.Add(1)
+		e.hasHeld.Store(true)
 		h := &hold{q: q, ctx: ctx, number: number, began: time.Now()}
 		h.end = func(err error) {
 			if err == nil { // any earlier, an edge could leave a queue that the next leader still serves
@@ -128,13 +131,12 @@ func (e *Engine) Hold(ctx context.Context, id queue.ID, number uint64) error {
 					s.at.out.Send(Cancelled{Sub: s.id, Err: ErrRelocated})
 				}
 			}
-			if q.holding {
-				e.holds.Add(-1)
-			}
-			q.holding, q.released, q.deadLetters.Paused = false, nil, false
+			q.holding, q.released = false, nil
+			e.holds.Add(-1)
 			e.touched(id)
 			done(nil, err)
 		}
+		q.withdrawOffer()
 		h.awaitQuiet()
 	})
 	return err
@@ -145,29 +147,24 @@ type hold struct {
 	q      *queueRuntime
 	ctx    context.Context
 	number uint64
-	began  time.Time // of the wait for dead letters, and then of the suspension
+	began  time.Time
 	end    func(error)
 }
 
 // quiet reports whether everything that the queue has accepted is in the control batch, or is committed.
 func (h *hold) quiet() (yes bool) {
 	q := h.q
+	forwarding := q.deadLetters.InFlight() > 0 && time.Since(h.began) < deadLetterPatience
 	q.e.log.Locked(func(s *queue.State) { yes = !s.InTransaction(q.id) })
-	return yes && q.holding && len(q.settling) == 0 && !q.hasPostponed() && q.operations == 0
+	return yes && !forwarding && len(q.settling) == 0 && !q.hasPostponed() && q.operations == 0
 }
 
 func (h *hold) awaitQuiet() {
 	q, e := h.q, h.q.e
-	if !q.holding && !q.Removed() && (q.deadLetters.InFlight() == 0 || time.Since(h.began) >= deadLetterPatience) {
-		q.holding, h.began = true, time.Now()
-		e.holds.Add(1)
-		e.hasHeld.Store(true)
-		q.withdrawOffer()
-	}
 	switch {
 	case q.Removed() || q.draining():
 		h.end(ErrNoQueue)
-	case h.ctx.Err() != nil, q.holding && time.Since(h.began) >= quietPatience && !h.quiet():
+	case h.ctx.Err() != nil, time.Since(h.began) >= quietPatience && q.deadLetters.InFlight() == 0 && !h.quiet():
 		h.end(fmt.Errorf("%w: a dead letter in flight, a transaction, a large settlement or an operator's request keeps the queue busy", ErrUnavailable))
 	case !h.quiet():
 		e.loop.At(&loop.Timer{Do: h.awaitQuiet}, time.Now().Add(relocationPoll))

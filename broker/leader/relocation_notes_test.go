@@ -178,3 +178,38 @@ func awaitingEdge(resumed chan struct{}) leader.Config {
 		},
 	}
 }
+
+func TestAPauseOfDeadLettersIsLiftedWhileATargetIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueueWithNotes(t, overflowingAt(0))
+		sent := make(chan func(error), 9)
+		r.router.later = func(_ leader.Dead, done func(error)) { sent <- done }
+		ctx, resume := context.WithCancel(t.Context())
+		expect := func(unanswered int, targets ...queue.ID) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			awaited, err := r.engine.PauseDeadLetters(ctx, q1)
+			must(t, err)
+			if synctest.Wait(); !slices.Equal(awaited, targets) || len(sent) != unanswered {
+				t.Fatalf("the pause awaits %v with %d new messages, want %v with %d", awaited, len(sent), targets, unanswered)
+			}
+		}
+		r.publish("1")
+		first := <-sent
+		expect(0, 0)
+		r.publish("2")
+		expect(0, 0)
+		first(&leader.Silent{Targets: []queue.ID{7}})
+		expect(1, 7)
+		(<-sent)(nil)
+		expect(0, 7)
+		first(nil)
+		expect(0)
+		r.publish("3")
+		expect(0)
+		resume()
+		if synctest.Wait(); len(sent) != 1 {
+			t.Errorf("after the pause, %d messages were sent, want 1", len(sent))
+		}
+	})
+}

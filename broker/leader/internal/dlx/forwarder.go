@@ -1,6 +1,7 @@
 package dlx
 
 import (
+	"context"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/control"
@@ -77,14 +78,12 @@ type Host interface {
 // Forwarder tracks the delivery of one queue's dead-lettered messages to their targets. Messages stay pending in
 // the log until their arrival is committed, and a new leader resends all pending messages. A move keeps the record of confirmed targets.
 type Forwarder struct {
-	// Paused stops all sending, so that a move finds no message in flight.
-	Paused bool
-
 	env      *Env
 	host     Host
 	id       queue.ID
 	settings *queue.Settings
 	memory   memory
+	pause    context.Context // nothing is sent until it ends; may be nil
 
 	pending     uint64 // number of pending messages in the state machine
 	after       uint64 // number of the latest dead-lettered message that was sent
@@ -124,8 +123,24 @@ func (f *Forwarder) Sync(sq *queue.Queue) { f.pending = sq.PendingDeadLetters() 
 // Pending returns the number of messages that had not reached their targets at the last Sync.
 func (f *Forwarder) Pending() uint64 { return f.pending }
 
-// InFlight returns the number of messages that were sent and await a result.
+// InFlight returns the number of messages that were sent and await a result, unless that result is overdue.
 func (f *Forwarder) InFlight() int { return f.inFlight }
+
+// Pause implements leader.Engine.PauseDeadLetters.
+func (f *Forwarder) Pause(ctx context.Context) (awaited []queue.ID) {
+	f.pause = ctx
+	for to, rq := range f.retryQueues {
+		if rq.silent > 0 { // it gets no further messages anyway, and must not delay the other targets
+			f.pause, awaited = nil, append(awaited, to.target)
+		}
+	}
+	if f.inFlight > 0 {
+		awaited = append(awaited, 0)
+	}
+	f.host.Schedule()
+	context.AfterFunc(ctx, func() { f.env.Loop.Post(f.host.Schedule) })
+	return awaited
+}
 
 // Reconfigure applies changed settings.
 func (f *Forwarder) Reconfigure(before *queue.Settings) {
@@ -151,7 +166,7 @@ func (f *Forwarder) EndMove(number uint64) { delete(f.moving, number) }
 
 // Forward sends as many pending dead-lettered messages as the in-flight limits allow.
 func (f *Forwarder) Forward() {
-	if f.Paused {
+	if f.pause != nil && f.pause.Err() == nil {
 		return
 	}
 	f.sendWaiting()

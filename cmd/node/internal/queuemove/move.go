@@ -1,6 +1,7 @@
 package queuemove
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ const (
 	// A move fails if the queue has been held for maxHold, or if the copy has come no closer to its source for patience.
 	maxHold  = 5 * time.Second
 	patience = time.Minute
+	// deadLetterPatience limits the wait for the responses to dead letters. It outlasts an election in a target's group.
+	deadLetterPatience = 15 * time.Second
 )
 
 var (
@@ -53,6 +56,7 @@ type move struct {
 	least      uint64    // the fewest bytes that the copy has lacked
 	progressed time.Time // when least was reached
 	held       time.Time // when the queue was first found held, or zero
+	firstWait  time.Time // when this attempt first waited for a dead letter, or zero
 	holdAsked  bool      // a hold that has timed out may still commit
 }
 
@@ -158,18 +162,21 @@ func (m *move) attempt(ctx context.Context) error {
 	if err := m.limited(ctx, m.open); err != nil {
 		return err
 	}
-	for complete := 0; ; {
+	ctx, resumeDeadLetters := context.WithCancel(ctx)
+	defer resumeDeadLetters()
+	for slow := 0; ; {
 		var r roundResult
 		began := time.Now()
 		err := m.limited(ctx, func(ctx context.Context) (err error) { r, err = m.round(ctx); return err })
-		if r.complete {
-			complete++
+		short := time.Since(began) < shortRound
+		if r.complete && !short {
+			slow++
 		}
 		switch {
 		case err != nil, r.complete && r.held:
 			return err
 		case r.held:
-		case r.complete && (time.Since(began) < shortRound || complete >= maxCompleteRounds):
+		case r.complete && (short || slow >= maxCompleteRounds):
 			if err := m.hold(ctx); err != nil {
 				return err
 			}
@@ -200,17 +207,38 @@ func (m *move) open(ctx context.Context) error {
 	if len(results) == 0 || results[0].Status != queue.Applied {
 		return errOutdated
 	}
-	m.epoch, m.since, m.settings = results[0].Count, 0, queue.Revise{}
+	m.epoch, m.since, m.settings, m.firstWait = results[0].Count, 0, queue.Revise{}, time.Time{}
 	return nil
 }
 
-// hold stops the queue, unless the meta group could not decide the move now.
+// hold stops the queue, unless the meta group could not decide the move now. If a dead letter awaits a response, it only waits a
+// little, so that another ordinary round copies what has arrived meanwhile.
 func (m *move) hold(ctx context.Context) error {
 	if err := m.limited(ctx, m.cfg.Meta.Current); err != nil {
 		return err
 	}
+	if awaited, err := m.engine.PauseDeadLetters(ctx, m.queue.ID); err != nil {
+		return err
+	} else if len(awaited) > 0 {
+		return m.awaitTarget(ctx, awaited[0])
+	}
 	m.holdAsked = true
 	return m.limited(ctx, func(ctx context.Context) error { return m.engine.Hold(ctx, m.queue.ID, m.plan.Number) })
+}
+
+func (m *move) awaitTarget(ctx context.Context, id queue.ID) error {
+	if m.firstWait = cmp.Or(m.firstWait, time.Now()); time.Since(m.firstWait) < deadLetterPatience {
+		wait.Sleep(ctx, max(time.Since(m.firstWait)/8, retryDelays.First))
+		return ctx.Err()
+	}
+	target := "a dead-letter target"
+	m.cfg.Meta.View(func(t *topology.Topology) {
+		if q := t.QueueByID(id); q != nil {
+			target = fmt.Sprintf("the dead-letter target '%s'", q.Name)
+		}
+	})
+	return permanent{fmt.Errorf("%s has not responded for %v, and a move could send it a message twice; "+
+		"start its nodes, or recover or delete that queue, and try again", target, deadLetterPatience)}
 }
 
 type roundResult struct{ complete, held bool }
