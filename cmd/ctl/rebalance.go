@@ -177,7 +177,7 @@ func (r *rebalanced) notes() (notes []string) {
 		notes = slices.Insert(notes, 0, "Before: "+strings.Join(before, ", ")+".")
 	}
 	if r.Complete && len(counts) > 0 && slices.Max(counts)-slices.Min(counts) > 1 {
-		notes = append(notes, fmt.Sprintf("The counts differ because some queues can move only with their group: streams, pinned queues, "+
+		notes = append(notes, fmt.Sprintf("The counts differ because some queues can move only with their group: streams, pinned queues, queues whose move was canceled, "+
 			"and queues that were separated because of their load. Other queues cannot move while the cluster is a standby, is fenced or is below level 6, "+
 			"or to a group with a replica on an unavailable node. The largest group has %d of the selected queues.", r.LargestGroup))
 	}

@@ -80,7 +80,7 @@ func packQueues(c *call, request map[string]any) error {
 	case err != nil:
 		return err
 	case !c.dryRun:
-		return c.out.result("The queues are packed. Streams, queues with deduplication and busy or incomplete groups were left as they are.")
+		return c.out.result("The queues are packed. Streams, queues with deduplication or a canceled move, and busy or incomplete groups were left as they are.")
 	}
 	c.out.banner("Dry run: packing would move %d of the queues.", report.Count)
 	var rows []row

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
+	"github.com/warrenmq/warren/internal/moveplan"
 )
 
 // movesAtOnce is the number of active moves in the cluster at which Grower, Packer and Spreader start no more.
@@ -80,6 +81,10 @@ func (c *Config) addGroup(ctx context.Context, groups []meta.GroupInfo, leader s
 
 // staysPut reports whether only an operator or the Grower may move a queue.
 func staysPut(q *topology.Queue) bool { return q.CheckMovable() != nil || q.Replicas > 0 }
+
+// canceled reports whether an operator has canceled a queue's latest move. A rebalance leaves such a queue alone. It consists of repeated
+// requests to any nodes, so it cannot tell which cancellations are older than itself.
+func canceled(q *topology.Queue) bool { return q.Move().Failure == moveplan.CanceledByOperator }
 
 // describe returns a group without its load and queues.
 func (c *Config) describe(g meta.GroupInfo) plan.Group {

@@ -74,7 +74,7 @@ func (p Packer) PlanPacking(ctx context.Context, selected func(*topology.Queue) 
 				if q.Move().Active {
 					continue
 				}
-				g.Queues = append(g.Queues, plan.Queue{ID: q.ID, Fixed: !selected(q) || staysPut(q) || t.Settings(q).Deduplication.Enabled()})
+				g.Queues = append(g.Queues, plan.Queue{ID: q.ID, Fixed: !selected(q) || staysPut(q) || canceled(q) || t.Settings(q).Deduplication.Enabled()})
 			}
 		})
 		if !measured && len(g.Queues) > 0 {
@@ -107,7 +107,9 @@ func (c *Config) move(ctx context.Context, targets map[queue.ID]uint64, tried ma
 		}
 		for ; active < movesAtOnce && len(waiting) > 0 && time.Now().Before(deadline); active, waiting = active+1, waiting[1:] {
 			id := waiting[0]
-			if q := c.queue(id); q != nil && q.Group != targets[id] && !tried[uint64(id)] {
+			q := c.queue(id)
+			joins := q != nil && q.Move().Active && q.Move().To == targets[id] // a second start could overtake a cancellation
+			if q != nil && q.Group != targets[id] && !tried[uint64(id)] && !joins && !canceled(q) {
 				failure = cmp.Or(failure, c.Start(ctx, id, targets[id], reason, false))
 			}
 			started, tried[uint64(id)] = append(started, id), true

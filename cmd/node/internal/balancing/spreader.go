@@ -187,7 +187,7 @@ func (p *spreadPlan) addQueues(t *topology.Topology, groups []plan.Group, r move
 					p.moves, r.Tried[uint64(q.ID)] = append(p.moves, plan.Move{Queue: q.ID, To: m.To}), true
 				}
 			}
-			fixed := staysPut(q) || m.Active || r.Tried[uint64(q.ID)] || m.Separated() || (m.Pinned && !r.Unpinned)
+			fixed := staysPut(q) || canceled(q) || m.Active || r.Tried[uint64(q.ID)] || m.Separated() || (m.Pinned && !r.Unpinned)
 			groups[in].Queues = append(groups[in].Queues, plan.Queue{ID: q.ID, Fixed: fixed, Alone: t.Settings(q).Deduplication.Enabled()})
 			p.sources[q.ID] = q.Group
 		}

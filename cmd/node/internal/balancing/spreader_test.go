@@ -115,3 +115,46 @@ func TestATransferOfLeadershipEndsTheBackgroundRebalance(t *testing.T) {
 		}
 	})
 }
+
+// A client repeats its request until the rebalance is complete, and each request is a new one.
+func TestNoLaterRequestRestartsACanceledMove(t *testing.T) {
+	for _, pack := range []bool{false, true} {
+		withTwoNodes(t, 4, func(t *testing.T, c *twoNodes, r moveplan.Spread) {
+			request := func() error {
+				r.Tried, r.Deadline = map[uint64]bool{}, time.Now().Add(spreadFor)
+				_, err := c.SpreadQueues(t.Context(), r)
+				return err
+			}
+			if pack {
+				c.groups[1].Preferred, c.QueuesPerGroup = "a", 10
+				for i := range 3 {
+					c.must(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprint("other", i), Durable: true, Group: 2}})
+				}
+				c.Loads = func(context.Context) map[uint64]Load { return map[uint64]Load{1: {}, 2: {}} }
+				request = func() error {
+					targets, err := Packer{c.Config}.PlanPacking(t.Context(), func(*topology.Queue) bool { return true })
+					return errors.Join(err, Packer{c.Config}.Pack(t.Context(), targets, time.Now().Add(spreadFor)))
+				}
+			}
+			c.onStart = func(queue.ID, uint64) error { return nil } // no move ever ends
+			err := errors.Join(request(), request())
+			q := c.defs.QueueByID(c.started[0])
+			c.must(topology.EndMove{ID: q.ID, Number: q.Move().Number, Group: q.Group, Failure: moveplan.CanceledByOperator})
+			if err = errors.Join(err, request()); err != nil || slices.Contains(c.started[1:], q.ID) {
+				t.Errorf("pack %t: the started moves are %v, error %v", pack, c.started, err)
+			}
+		})
+	}
+}
+
+func TestAMoveThatIsCanceledAfterThePlanIsNotStarted(t *testing.T) {
+	withTwoNodes(t, 1, func(t *testing.T, c *twoNodes, r moveplan.Spread) {
+		id := c.defs.Queue("/", "q0").ID
+		c.onStart = func(queue.ID, uint64) error { return nil }
+		c.must(topology.BeginMove{ID: id, From: 1, To: 2})
+		c.must(topology.EndMove{ID: id, Number: 1, Group: 1, Failure: moveplan.CanceledByOperator})
+		if err := (Packer{c.Config}).Pack(t.Context(), map[queue.ID]uint64{id: 2}, r.Deadline); err == nil || len(c.started) > 0 {
+			t.Errorf("the started moves are %v, error %v", c.started, err)
+		}
+	})
+}
