@@ -25,6 +25,7 @@ type placer struct {
 	moves           map[uint64]moveProgress // progress of the groups whose replicas are moving
 	polled          time.Time               // when the progress of the moves was last polled
 	uneven          time.Time               // when queue leadership became unbalanced; zero if it is balanced
+	created         map[string]uint64       // the epoch of each node when its groups were last created
 	underReplicated map[uint64]int          // replica count requested by policy, for each under-replicated group
 }
 
@@ -215,24 +216,25 @@ func (p *placer) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 		}
 		missing := p.cfg.GroupsPerNode - have[n.ID]
 		pending := func(g GroupInfo) bool { return p.isSurplus(v, g, have, n.ID) && v.moving(g) && !v.stuck[g.ID] }
-		if missing <= 0 || slices.ContainsFunc(v.groups, pending) {
+		epoch := v.nodes[slices.IndexFunc(v.nodes, func(o Node) bool { return o.ID == n.ID })].Epoch
+		// A node with another default size removes its new groups. It keeps that setting until it restarts, so do not create them again.
+		unwanted := func(g GroupInfo) bool { return g.Preferred == n.ID && g.Size == p.cfg.Replicas }
+		if missing <= 0 || slices.ContainsFunc(v.groups, pending) || (p.created[n.ID] == epoch && slices.ContainsFunc(v.removed, unwanted)) {
 			continue
 		}
 		// To be idempotent, the command ignores the first n replica sets if the node already has n groups. Fill those with placeholders.
-		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(p.cfg.Replicas)}
+		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(p.cfg.Replicas), Sets: slices.Repeat([]*pb.MetaReplicas{{}}, have[n.ID])}
 		if len(v.groups) > 0 {
 			c.Gap = groupGap(p.cfg, v.nodes)
-		}
-		for range have[n.ID] {
-			c.Sets = append(c.Sets, &pb.MetaReplicas{})
 		}
 		for _, set := range placement.Groups(nodes, n.ID, missing, p.cfg.Replicas) {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{Ids: set})
 			placement.Hold(nodes, set)
 		}
-		out := p.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: c}})
-		if out.err != nil {
+		if out := p.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: c}}); out.err != nil {
 			errs = errors.Join(errs, fmt.Errorf("create queue groups for node %s: %w", n.ID, out.err))
+		} else {
+			p.created[n.ID] = epoch
 		}
 	}
 	return errs

@@ -79,7 +79,7 @@ func (h *housekeeper) lead(ctx context.Context, r *raft.Raft) {
 			t = &leaderState{housekeeper: h, raft: r, term: term, since: time.Now(), dead: make(deadSince), stopped: make(deadSince),
 				kept: make(map[string]bool)}
 			t.placer = &placer{cfg: h.cfg, log: h.log, proposer: h.proposer, since: t.since, dead: t.dead,
-				underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress)}
+				underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress), created: make(map[string]uint64)}
 		}
 		if err := t.housekeep(ctx); err != nil && ctx.Err() == nil && !isNotLeader(err) && !errors.Is(err, raft.ErrLeadershipLost) {
 			h.log.Warn("cluster housekeeping failed; will retry", "error", err)
@@ -135,6 +135,7 @@ type view struct {
 	frozen    bool // see pair.State.Frozen
 	groups    []GroupInfo
 	all       []GroupInfo    // includes the unlisted groups that still have replicas
+	removed   []GroupInfo    // the latest removed groups
 	queues    map[uint64]int // number of queues in each group
 	retained  uint64         // the group that stores the retained MQTT messages
 	sizes     map[uint64]int // replica count requested by policy, for each group
@@ -161,7 +162,7 @@ func (t *leaderState) inspect(ctx context.Context) view {
 		if time.Since(t.census.taken) >= censusInterval {
 			t.census = takeCensus(s.topology)
 		}
-		v.census, v.all = t.census, s.groupsWithReplicas()
+		v.census, v.all, v.removed = t.census, s.groupsWithReplicas(), s.removed
 		for _, g := range v.groups {
 			v.queues[g.ID] = s.topology.CountIn(g.ID)
 		}

@@ -3,6 +3,7 @@ package meta
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/cluster/placement"
 	pb "github.com/warrenmq/warren/proto"
@@ -18,10 +19,7 @@ func (ga *groupAdmin) PlaceGroup(leader string, size int) []string {
 // with the same preferred leader. If there are more by now, AddGroup creates none, so concurrent callers share one new group.
 func (ga *groupAdmin) AddGroup(ctx context.Context, replicas []string, size, known int) error {
 	c := &pb.MetaEnsureGroups{Node: replicas[0], Size: uint32(size), Gap: groupGap(ga.cfg, ga.local.Nodes())}
-	for range known {
-		c.Sets = append(c.Sets, &pb.MetaReplicas{}) // placeholders, as in placer.newGroups
-	}
-	c.Sets = append(c.Sets, &pb.MetaReplicas{Ids: replicas})
+	c.Sets = append(slices.Repeat([]*pb.MetaReplicas{{}}, known), &pb.MetaReplicas{Ids: replicas}) // placeholders, as in placer.newGroups
 	if err := ga.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: c}}); err != nil {
 		return fmt.Errorf("create a queue group with %d replicas: %w", size, err)
 	}
