@@ -1139,6 +1139,26 @@ await test("what_a_rebalance_moves_is_shown_before", async () => {
   await reader.close();
 });
 
+await test("a_rebalance_continues_until_single_queues_have_moved_or_failed", async () => {
+  const reader = await open("light");
+  const pending = (target, reason) => ({ complete: false, nodes: [], pending: [{ group: 1, queues: 2, leader: "n1", target, reason, split: true }] });
+  const moving = pending("n2", "the queues are still moving to n2");
+  const reports = [moving, pending("", "node n2 lacks disk space"), moving, moving, { complete: true, nodes: [], pending: [] }];
+  let requests = 0;
+  await reader.route(/api\/warren\/rebalance/, (route) => route.fulfill({ json: reports[Math.min(requests++, reports.length - 1)] }));
+  await reader.goto(`${url}/#/replication`);
+  await reader.getByRole("button", { name: "Rebalance" }).click();
+  const asked = reader.locator("dialog");
+  await asked.getByText("Keep this page open until the rebalance ends.").waitFor();
+  await asked.getByRole("button", { name: "Rebalance" }).click();
+  await see("The rebalance has not finished. Group 1: node n2 lacks disk space.", asked);
+  if (requests !== 2) throw new Error(`the failure was shown after ${requests} requests, want 2`);
+  await asked.getByRole("button", { name: "Rebalance" }).click();
+  await asked.waitFor({ state: "detached" });
+  if (requests !== reports.length) throw new Error(`the dialog closed after ${requests} requests, want ${reports.length}`);
+  await reader.close();
+});
+
 await test("figures_are_told_as_they_are", async () => {
   const reader = await open("light");
   const node = { running: true, version: "1.2.3", uptime: 93784000, processors: 4, cpu_time_details: { rate: 1000 }, mem_used: 2.5e9, mem_limit: 7e9, disk_free: 8e9, disk_total: 32e9, disk_free_limit: 5e7 };
