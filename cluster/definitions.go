@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -36,6 +37,7 @@ type DefinitionsConfig struct {
 	// preferred leader.
 	GroupSize   int
 	EnsureGroup func(ctx context.Context, size int) error
+	Extra       *ExtraGroups // creates further groups of that size; may be nil
 	// Rebalance asks every node to transfer the groups that it leads to their preferred leaders. It may be nil.
 	Rebalance func(context.Context)
 	// Alive reports whether this node considers another node alive.
@@ -59,20 +61,27 @@ type Definitions struct {
 	logger *slog.Logger
 	unused *unused
 
-	mu     sync.Mutex
-	queues map[uint64]int // number of replicated queues in each group
-	groups map[queue.ID]uint64
-	here   map[queue.ID]struct{} // transient queues of this process
+	turns [meta.MaxReplicas + 1]chan struct{} // by replica count; see placeInTurn
+
+	mu       sync.Mutex
+	queues   map[uint64]int // number of replicated queues in each group, including the expected ones
+	expected map[uint64]int // queues that are placed, but whose declaration has not returned
+	groups   map[queue.ID]uint64
+	here     map[queue.ID]struct{} // transient queues of this process
 }
 
 // NewDefinitions returns a Definitions. Run performs its background work.
 func NewDefinitions(cfg DefinitionsConfig) *Definitions {
 	d := &Definitions{
-		cfg:    cfg,
-		logger: orDefault(cfg.Logger),
-		queues: make(map[uint64]int),
-		groups: make(map[queue.ID]uint64),
-		here:   make(map[queue.ID]struct{}),
+		cfg:      cfg,
+		logger:   orDefault(cfg.Logger),
+		queues:   make(map[uint64]int),
+		groups:   make(map[queue.ID]uint64),
+		here:     make(map[queue.ID]struct{}),
+		expected: make(map[uint64]int),
+	}
+	for i := range d.turns {
+		d.turns[i] = make(chan struct{}, 1)
 	}
 	d.unused = newUnused(d.deleteUnused, d.logger)
 	return d
@@ -85,7 +94,7 @@ func (d *Definitions) Changed(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {
 		case topology.Reset:
-			clear(d.queues)
+			d.queues = maps.Clone(d.expected)
 			clear(d.groups)
 			clear(d.here)
 			d.cfg.Edge.Reset(replicatedTargets(changes))
@@ -201,11 +210,11 @@ func (d *Definitions) count(changes []topology.Change) {
 }
 
 func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue) (topology.Result, error) {
-	if err := d.place(ctx, &c.Queue); err != nil {
+	if err := d.placeInTurn(ctx, &c.Queue); err != nil {
 		return topology.Result{}, err
 	}
 	r, err := d.apply(ctx, c)
-	if err != nil || !r.Created {
+	if d.expect(c.Queue.Group, -1); err != nil || !r.Created {
 		return r, err
 	}
 	// Send the settings to the queue's group, which creates the queue there. A publish would also create the queue, but without settings.
@@ -268,11 +277,44 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 	return r, nil
 }
 
+// placeInTurn places the queues of one replica count one at a time, and counts each until the caller undoes that with expect. Otherwise
+// concurrent declarations, as in an import, would all choose the same group.
+func (d *Definitions) placeInTurn(ctx context.Context, q *topology.Queue) (err error) {
+	if d.replicates(q) {
+		_, size, _ := d.placementOptions(q)
+		select {
+		case d.turns[size] <- struct{}{}:
+			defer func() { <-d.turns[size] }()
+		case <-ctx.Done():
+			return fmt.Errorf("no queue group is ready: %w", leader.ErrUnavailable)
+		}
+	}
+	if err = d.place(ctx, q); err == nil {
+		d.expect(q.Group, 1)
+	}
+	return err
+}
+
+func (d *Definitions) expect(group uint64, queues int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if group != TransientGroup {
+		d.queues[group] += queues
+		if d.expected[group] += queues; d.expected[group] == 0 {
+			delete(d.expected, group)
+		}
+	}
+}
+
+func (d *Definitions) replicates(q *topology.Queue) bool {
+	return !q.Exclusive && (q.Durable || d.cfg.ReplicateTransient)
+}
+
 // place chooses the group or node that hosts a new queue. A durable queue goes to a replicated group, by default one that this node
 // leads. Other queues stay in this node's memory, unless ReplicateTransient applies.
 func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	defer func() { q.Replicas = 0 }() // the group has the count now, and older nodes cannot decode the field
-	if q.Exclusive || (!q.Durable && !d.cfg.ReplicateTransient) {
+	if !d.replicates(q) {
 		q.Home, q.HomeEpoch = d.cfg.Self.Node, d.cfg.Self.Epoch
 		return nil
 	}
@@ -326,7 +368,8 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 type groupChoice func(candidates, ledHere []uint64, groups []meta.GroupInfo) uint64
 
 // placeBy picks a group of the given size for a new queue. The locator decides whether the group's leader should be this node or
-// any node. Default-size groups are created when nodes join. Groups of other sizes are created on demand, one per requesting node.
+// any node. Default-size groups are created when nodes join. Groups of other sizes are created on demand: the first one here,
+// and further ones by ExtraGroups.
 // Leaderless groups are skipped, because they may have permanently lost their majority.
 func (d *Definitions) placeBy(ctx context.Context, locator string, size int, choose groupChoice) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
@@ -362,6 +405,9 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 		}
 		if group = choose(d.unreserved(led, groups), here, groups); group != 0 {
 			if anywhere || waited || !(first || ownIsNew) {
+				if size != d.cfg.GroupSize && d.cfg.Extra != nil {
+					group = d.orExtraGroup(ctx, group, size, anywhere, led, choose)
+				}
 				return group, nil
 			}
 			d.awaitOwnGroup(ctx, size) // only now, because a new cluster may have had no groups or leaders at first

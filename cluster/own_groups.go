@@ -21,9 +21,7 @@ const (
 
 // ownGroups returns the groups of the given size whose preferred leader is this node.
 func (d *Definitions) ownGroups(size int) []meta.GroupInfo {
-	return slices.DeleteFunc(slices.Clone(d.cfg.Meta.Groups()), func(g meta.GroupInfo) bool {
-		return g.Size != size || g.Preferred != d.cfg.Self.Node
-	})
+	return groupsOf(d.cfg.Meta.Groups(), d.cfg.Self.Node, size)
 }
 
 // lastingLeadership returns the groups of the given size that this node leads as their preferred leader. If there is none, it returns all

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 		Rebalance: func(ctx context.Context) {
 			nodequery.Client{Broadcast: b.roster.AskAll, Logger: b.cfg.Logger}.Query(ctx, nodequery.Request{Kind: nodequery.Rebalance})
 		},
-		Stats: &b.stats,
+		Stats: &b.stats, Extra: &cluster.ExtraGroups{Meta: b.cluster.Meta, PerNode: cmp.Or(b.cfg.GroupsPerNode, 4), Fit: b.view.Fit},
 	})
 	b.assembleStreamTracker()
 	b.routes = routing.NewTable(routing.Config{Local: b.definitions.Led, Random: rand.IntN})

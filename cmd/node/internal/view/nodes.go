@@ -91,6 +91,12 @@ func (v *View) CannotLead(serverID string) bool {
 	return node.Drained || v.HasDiskAlarm(serverID) || v.c.Flags.PeerHas(serverID, nodestate.FlagDiskStalled|nodestate.FlagDiskRecovering)
 }
 
+// Fit reports whether a node runs, and is not slow, being removed or unable to lead.
+func (v *View) Fit(serverID string) bool {
+	n, member := v.c.Meta.Node(serverID)
+	return member && !n.Retiring && v.Alive(serverID) && !v.CannotLead(serverID) && !v.Slow(serverID)
+}
+
 // Slow reports whether the given node is known to be much slower than its peers. serverID may be the local node.
 func (v *View) Slow(serverID string) bool {
 	if serverID == v.c.Self.Node {
