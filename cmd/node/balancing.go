@@ -1,6 +1,10 @@
 package node
 
-import "github.com/warrenmq/warren/cmd/node/internal/balancing"
+import (
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/cmd/node/internal/balancing"
+	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
+)
 
 // assembleBalancing creates what starts the automatic moves of queues. It must run before assembleManagement.
 func (b *builder) assembleBalancing() {
@@ -12,11 +16,8 @@ func (b *builder) assembleBalancing() {
 	b.meter.Register(b.server)
 	b.placing = balancing.Config{
 		Self: self, Meta: m, Loads: b.meter.Collect, Led: b.cluster.Engines.Led, QueuesPerGroup: b.cfg.QueuesPerGroup, Logger: b.cfg.Logger,
-		Start: b.moves.Start,
-		Fit: func(id string) bool {
-			n, member := m.Node(id)
-			return member && !n.Retiring && b.view.Alive(id) && !b.view.CannotLead(id) && !b.view.Slow(id)
-		},
+		Start: b.moves.Start, Fit: b.view.Fit,
+		Sizes: queuemove.Survey{Peers: nodequery.Client{Broadcast: b.roster.AskAll, Logger: b.cfg.Logger}}.Sizes,
 	}
 	b.spreader = balancing.NewSpreader(b.placing)
 }

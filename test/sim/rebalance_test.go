@@ -239,6 +239,21 @@ func TestRebalanceCreatesGroupsForOtherReplicaCounts(t *testing.T) {
 	})
 }
 
+func TestRebalanceMovesTheSmallestQueues(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		client := c.Publisher("client", c.Machines[0])
+		client.fillQueue("q0", nil, "1")
+		client.fillQueue("q1", nil, "1", "2", "3")
+		client.fillQueue("q2", nil)
+		before, _ := groupsOfQueues(c)
+		rebalanceAll(t, c.Machines[1])
+		mustLead(t, c, "q", 1, 1, 1)
+		if after, _ := groupsOfQueues(c); after["q1"] != before["q1"] {
+			t.Errorf("the queues have moved from the groups %v to %v", before, after)
+		}
+	})
+}
+
 func TestTransferOfLeadershipGivesTheEmptiestGroupInExchange(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		declareThrough(c, c.Machines[0], "qa", 2)

@@ -47,6 +47,8 @@ type Config struct {
 	Meta Meta
 	// Loads measures the groups of all responding nodes. See Meter.Collect.
 	Loads func(context.Context) map[uint64]Load
+	// Sizes is queuemove.Survey.Sizes.
+	Sizes func(context.Context, []queue.ID) map[queue.ID]uint64
 	// Led lists the groups that this node leads.
 	Led func() []uint64
 	// Fit reports whether a node runs, and is not slow, being removed or unable to lead.

@@ -3,6 +3,7 @@ package balancing
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -70,7 +71,14 @@ func (s *Spreader) finish(ctx context.Context, r moveplan.Spread) error {
 
 // SpreadQueues implements moveplan.Spreader.
 func (s *Spreader) SpreadQueues(ctx context.Context, r moveplan.Spread) (shares []moveplan.Share, err error) {
-	p := s.plan(r, true)
+	p := s.plan(r, true, nil)
+	var sizes map[queue.ID]uint64
+	if len(p.moves) > 0 {
+		measuring, cancel := context.WithTimeout(ctx, spreadFor/3) // the rest is for the moves
+		defer cancel()
+		sizes = s.Sizes(measuring, slices.Sorted(maps.Keys(p.sources)))
+		p = s.plan(r, true, sizes)
+	}
 	if r.DryRun {
 		return p.count(nil, p.targets()), nil
 	}
@@ -82,7 +90,7 @@ func (s *Spreader) SpreadQueues(ctx context.Context, r moveplan.Spread) (shares 
 		}
 	}
 	// After a failure, the next plan gives the share to other queues.
-	for p = s.plan(r, false); len(p.moves) > 0; p = s.plan(r, false) {
+	for p = s.plan(r, false, sizes); len(p.moves) > 0; p = s.plan(r, false, sizes) {
 		left := p.targets()
 		err = s.move(ctx, left, r.Tried, plan.SpreadReason, r.Deadline)
 		if shares = p.count(shares, left); err == nil || ctx.Err() != nil || !time.Now().Before(r.Deadline) {
@@ -134,7 +142,7 @@ func (p *spreadPlan) count(shares []moveplan.Share, left map[queue.ID]uint64) []
 }
 
 // plan chooses the moves. Their targets are existing groups, unless newGroups is set.
-func (s *Spreader) plan(r moveplan.Spread, newGroups bool) *spreadPlan {
+func (s *Spreader) plan(r moveplan.Spread, newGroups bool, sizes map[queue.ID]uint64) *spreadPlan {
 	p := &spreadPlan{
 		sources: make(map[queue.ID]uint64), leaders: make(map[uint64]string), known: s.Meta.Groups(), missing: make(map[uint64]meta.GroupInfo),
 	}
@@ -169,7 +177,7 @@ func (s *Spreader) plan(r moveplan.Spread, newGroups bool) *spreadPlan {
 			}
 		}
 	}
-	p.moves = append(p.moves, plan.Spread(groups, s.QueuesPerGroup)...)
+	p.moves = append(p.moves, plan.Spread(groups, s.QueuesPerGroup, sizes)...)
 	return p
 }
 

@@ -57,6 +57,7 @@ func withTwoNodes(t *testing.T, queues int, f func(*testing.T, *twoNodes, movepl
 		}
 		c.Spreader = NewSpreader(Config{
 			Meta: c, Fit: func(string) bool { return true }, Logger: slog.New(slog.DiscardHandler),
+			Sizes: func(context.Context, []queue.ID) map[queue.ID]uint64 { return nil },
 			Start: func(_ context.Context, id queue.ID, to uint64, reason string, _ bool) error {
 				c.started = append(c.started, id)
 				c.must(topology.BeginMove{ID: id, From: c.defs.QueueByID(id).Group, To: to, Reason: reason})

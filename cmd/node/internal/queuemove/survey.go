@@ -16,6 +16,8 @@ const (
 	assumedProperties = 256
 	// The properties are measured in sampleLength messages at each of samplePlaces, or in fewer once sampleBytes have been read.
 	samplePlaces, sampleLength, sampleBytes = 16, 4, 32 << 20
+	// sizesAtOnce is the number of queues in one query of Sizes.
+	sizesAtOnce = 1000
 	// marginBytes stays free above a node's limit, because its log grows by segments of 32 MiB, and a copy checks only now and then.
 	marginBytes = 32<<20 + checkBytes
 )
@@ -40,6 +42,21 @@ func (s Survey) QueueBytes(ctx context.Context, id queue.ID) (bytes uint64, ok b
 		}
 	}
 	return bytes, ok
+}
+
+// Sizes estimates the sizes of many queues from their statistics alone. It omits a queue whose leader does not respond before ctx ends.
+func (s Survey) Sizes(ctx context.Context, ids []queue.ID) map[queue.ID]uint64 {
+	sizes := make(map[queue.ID]uint64)
+	for ; len(ids) > 0 && ctx.Err() == nil; ids = ids[min(len(ids), sizesAtOnce):] {
+		for _, response := range s.Peers.Query(ctx, nodequery.Request{Kind: nodequery.Queues, Queues: ids[:min(len(ids), sizesAtOnce)]}) {
+			for i := range response.Queues {
+				q := &response.Queues[i]
+				messages := q.Ready + q.Unacked + q.DeadLetters + q.Scheduled
+				sizes[q.Queue] = max(sizes[q.Queue], q.Bytes+q.DeadBytes+messages*(messageOverhead+assumedProperties))
+			}
+		}
+	}
+	return sizes
 }
 
 // propertyBytes estimates the size of the properties and headers of a queue's messages or dead letters, which no statistic has.

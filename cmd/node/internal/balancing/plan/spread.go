@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 // SpreadReason is the reason of every move of Spread.
@@ -28,8 +30,8 @@ type spreadNode struct {
 }
 
 // Spread returns the moves after which the nodes lead equal numbers of the listed queues, as far as the queues can move. Every queue keeps
-// its number of replicas.
-func Spread(groups []Group, limit int) (moves []Move) {
+// its number of replicas. Small queues move first, and those that sizes omits move last.
+func Spread(groups []Group, limit int, sizes map[queue.ID]uint64) (moves []Move) {
 	var nodes []*spreadNode
 	byName := make(map[string]*spreadNode)
 	for _, g := range groups {
@@ -40,6 +42,13 @@ func Spread(groups []Group, limit int) (moves []Move) {
 		n := byName[g.Node]
 		n.queues, n.groups = n.queues+len(g.Queues), append(n.groups, &g)
 		g.Queues = slices.DeleteFunc(slices.Clone(g.Queues), func(q Queue) bool { return q.Fixed })
+		for i, q := range g.Queues {
+			bytes, known := sizes[q.ID]
+			if g.Queues[i].Bytes = bytes; !known {
+				g.Queues[i].Bytes = math.MaxUint64
+			}
+		}
+		slices.SortStableFunc(g.Queues, func(a, b Queue) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	}
 next:
 	for {
@@ -56,12 +65,16 @@ next:
 	}
 }
 
-// give passes one queue to another node, if that makes their shares more even.
+// give passes its smallest movable queue to another node, if that makes their shares more even.
 func (n *spreadNode) give(other *spreadNode, limit int) (Move, bool) {
-	for _, from := range n.groups {
-		if len(from.Queues) == 0 || n.queues < other.queues+2 {
-			continue
-		}
+	if n.queues < other.queues+2 {
+		return Move{}, false
+	}
+	sources := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return len(g.Queues) == 0 })
+	slices.SortStableFunc(sources, func(a, b *Group) int {
+		return cmp.Compare(a.Queues[len(a.Queues)-1].Bytes, b.Queues[len(b.Queues)-1].Bytes)
+	})
+	for _, from := range sources {
 		q, room := from.Queues[len(from.Queues)-1], limit
 		if q.Alone {
 			room = 0

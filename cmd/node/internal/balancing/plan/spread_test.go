@@ -30,12 +30,27 @@ func TestSpreadEvensOutWhatCanMove(t *testing.T) {
 			{ID: 4, Replicas: Replicas{1, 3}}, {ID: 5, Replicas: Replicas{5, 5}}}, "map[]"},
 	} {
 		got := make(map[uint64]int)
-		for _, m := range Spread(append(c.targets, Group{ID: 1, Node: "source", Replicas: three, Queues: c.queues}), 4) {
+		for _, m := range Spread(append(c.targets, Group{ID: 1, Node: "source", Replicas: three, Queues: c.queues}), 4, nil) {
 			got[m.To]++
 		}
 		if fmt.Sprint(got) != c.want {
 			t.Errorf("%s: %v, want %s", c.name, got, c.want)
 		}
+	}
+}
+
+func TestSpreadTakesSmallQueuesFirstAndUnknownOnesLast(t *testing.T) {
+	groups := []Group{
+		{ID: 1, Node: "a", Queues: []Queue{{ID: 1}, {ID: 2}, {ID: 3}}},
+		{ID: 2, Node: "a", Queues: []Queue{{ID: 4}, {ID: 5}, {ID: 6, Fixed: true}}},
+		{ID: 3, Node: "b"},
+	}
+	var got []queue.ID
+	for _, m := range Spread(groups, 4, map[queue.ID]uint64{1: 100, 2: 50 << 30, 4: 0, 6: 0}) {
+		got = append(got, m.Queue)
+	}
+	if fmt.Sprint(got) != "[4 1 2]" {
+		t.Errorf("the queues %v move, want [4 1 2]", got)
 	}
 }
 
