@@ -188,6 +188,25 @@ func TestLengthsWithAnOlderNodeAreKnownSinceTheLastLeaderChange(t *testing.T) {
 	})
 }
 
+// Of three groups, two are in use. A 0.5.0 node sends only the first five columns, and may lead either kind.
+func TestLengthsNeedNoLeaderOfAnUnusedGroup(t *testing.T) {
+	for name, c := range map[string]struct {
+		other      []uint64
+		incomplete bool
+	}{
+		"the unused group has no leader":    {[]uint64{2, 2, 2, 3, 1, 2, 1}, false},
+		"a group in use has no leader":      {[]uint64{2, 2, 2, 3, 1, 2, 0}, true},
+		"the nodes disagree about the use":  {[]uint64{2, 2, 2, 3, 2, 3, 1}, false},
+		"0.5.0 leads the other groups":      {[]uint64{2, 2, 2, 3, 2}, false},
+		"0.5.0 leads one group of any kind": {[]uint64{2, 2, 2, 3, 1}, true},
+	} {
+		reports := []observe.Coverage{{Sampled: stats.Figures{Now: []uint64{2, 2, 2, 3, 1, 2, 1}}}, {Sampled: stats.Figures{Now: c.other}}}
+		if _, lengths := observe.Missing(reports, &stats.Ranges{}); lengths.Incomplete != c.incomplete {
+			t.Errorf("%s: incomplete is %t", name, lengths.Incomplete)
+		}
+	}
+}
+
 // A queue and an exchange each count 10 messages per second throughout.
 func TestRatesDoNotSpike(t *testing.T) {
 	for name, disturb := range map[string]func(*testing.T, *sampledNode, *group){

@@ -6,7 +6,7 @@ import "github.com/warrenmq/warren/broker/stats"
 // so it must not become unknown when they return. Call it before the nodes' totals are summed and passed to Missing.
 func ExcuseOutages(nodes []*Totals, ranges *stats.Ranges) {
 	for _, t := range nodes {
-		if len(t.Coverage.Sampled.Now) < len(coverageSchema) { // an older node does not report which samples it knows
+		if len(t.Coverage.Sampled.Now) <= ledColumn { // an older node does not report which samples it knows
 			return
 		}
 	}

@@ -23,6 +23,7 @@ type Config struct {
 	Machine  func() []uint64                  // returns the process metrics, in NodeSchema order
 	HasVHost func(name string) bool           // if nil, every vhost is assumed to exist
 	Cluster  func() Cluster                   // if nil, sums over nodes are not checked for missing parts
+	Groups   func() (inUse map[uint64]bool)   // has a key for each listed queue group; if nil, all groups are listed and in use
 
 	// Global is the sample retention for the node and its virtual hosts (default 1 day). Detailed is the retention for individual objects
 	// (default 10 minutes). The samples needed for rates are always kept. If more than Busy queues of one group change within a second

@@ -146,7 +146,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 	}
 	b.recorder = observe.New(observe.Config{
 		Stats: &b.stats, Engines: b.cluster.Engines.All, Clients: b.clients.Broker.Load, Machine: local.Sample,
-		HasVHost: b.view.HasVHost, Cluster: b.view.Size, Global: m.GlobalSamples, Detailed: m.BasicSamples,
+		HasVHost: b.view.HasVHost, Cluster: b.view.Size, Groups: b.view.GroupUse, Global: m.GlobalSamples, Detailed: m.BasicSamples,
 	})
 	login, err := c.login(b.outgoing())
 	if err != nil {

@@ -88,6 +88,18 @@ func (v *View) Unlisted(id uint64) (unlisted, empty bool) {
 	return g.Unlisted, g.Removed()
 }
 
+// GroupUse implements observe.Config.Groups.
+func (v *View) GroupUse() map[uint64]bool {
+	inUse := make(map[uint64]bool)
+	for _, g := range v.c.Meta.Groups() {
+		inUse[g.ID] = false
+	}
+	for _, g := range v.c.Meta.GroupsInUse() {
+		inUse[g.ID] = true
+	}
+	return inUse
+}
+
 // AnyLedGroup returns a queue group of the default size that has a leader. It prefers groups led by this node.
 func (v *View) AnyLedGroup() (id uint64, ok bool) {
 	for _, g := range v.c.Meta.Groups() {
