@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
@@ -82,15 +83,17 @@ func (b *Balancer) next(ctx context.Context, groups []plan.Group) (plan.Move, bo
 	}
 }
 
-// groups returns the groups that every sample covers. It returns none while a group is away from its preferred leader, because the
+// groups returns the groups that every sample covers. It returns none while a group in use is away from its preferred leader, because the
 // imbalance of a restart or of maintenance ends by itself.
 func (b *Balancer) groups() (groups []plan.Group) {
 	unknown := make(map[string]bool) // the nodes that may be busier than their measured groups show
+	inUse := b.Meta.GroupsInUse()
 	for _, info := range b.Meta.Groups() {
+		used := slices.ContainsFunc(inUse, func(g meta.GroupInfo) bool { return g.ID == info.ID })
 		g, covered, loads := b.describe(info), 0, make(map[queue.ID]float64)
 		for _, sample := range b.history {
 			load, measured := sample[info.ID]
-			if !measured {
+			if !measured || (!used && load.Leader != info.Preferred) {
 				break
 			}
 			if load.Leader != info.Preferred {
@@ -107,7 +110,7 @@ func (b *Balancer) groups() (groups []plan.Group) {
 		if covered == samples {
 			g.Queues = b.queues(info.ID, loads)
 			groups = append(groups, g)
-		} else {
+		} else if used {
 			unknown[g.Node] = true
 		}
 	}

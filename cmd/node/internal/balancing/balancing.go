@@ -34,6 +34,7 @@ type Meta interface {
 	View(func(*topology.Topology))
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
 	Groups() []meta.GroupInfo
+	GroupsInUse() []meta.GroupInfo
 	Nodes() []meta.Node
 	Leader() string
 	PlaceGroup(leader string, size int) []string
