@@ -123,6 +123,30 @@ func TestTheSampleOfHeadersCoversTheWholeQueue(t *testing.T) {
 	}
 }
 
+func TestAFewLargeHeadersCountOnlyForThemselves(t *testing.T) {
+	const small, large = 100, 100_000
+	for name, c := range map[string]struct{ messages, firstLarge, body uint64 }{
+		"at the head":       {5_000_000, 1, 0},
+		"with large bodies": {5_000_000, 1, sampleBytes},
+		"in the middle":     {1600, 801, 0},
+		"in a short queue":  {12, 1, 0},
+	} {
+		s := Survey{Browse: func(_ context.Context, _ queue.ID, b leader.Browse, _ string) (page leader.BrowsePage, _ error) {
+			for n := b.After + 1; n <= c.messages && len(page.Messages) < b.Limit; n++ {
+				m := leader.Browsed{Number: n}
+				if m.Message.Properties = make([]byte, small); n-c.firstLarge < 4 {
+					m.Message.Properties, m.BodyBytes = make([]byte, large), int(c.body)
+				}
+				page.Messages = append(page.Messages, m)
+			}
+			return page, nil
+		}}
+		if got, want := s.propertyBytes(t.Context(), 1, c.messages, false), 4*large+(c.messages-4)*small; got != want {
+			t.Errorf("%s: %d bytes of properties, want %d", name, got, want)
+		}
+	}
+}
+
 func TestAQueueThatHasShrunkSinceItsReservationIsMeasuredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newOneDisk(t, 1000*mib, 100*mib)

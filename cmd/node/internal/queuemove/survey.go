@@ -3,6 +3,7 @@ package queuemove
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/nodequery"
@@ -60,21 +61,30 @@ func (s Survey) Sizes(ctx context.Context, ids []queue.ID) map[queue.ID]uint64 {
 }
 
 // propertyBytes estimates the size of the properties and headers of a queue's messages or dead letters, which no statistic has.
+// The place with the largest properties may be an exception, as the head often is, so it counts only for its own messages.
 func (s Survey) propertyBytes(ctx context.Context, id queue.ID, messages uint64, dead bool) (bytes uint64) {
 	var sampled, read uint64
+	var means []uint64 // of each place
 	b, gap := leader.Browse{Letters: dead, Limit: sampleLength}, max(messages/samplePlaces, sampleLength)-sampleLength
-	for place := 0; place < samplePlaces && sampled < messages && read < sampleBytes; place++ {
+	for len(means) < samplePlaces && sampled < messages && (len(means) < 2 || read < sampleBytes) {
 		page, err := s.Browse(ctx, id, b, "")
-		if err != nil { // an unreadable message must not prevent the move, and the copy checks the real sizes
+		if err != nil || len(page.Messages) == 0 { // an unreadable message must not prevent the move, and the copy checks the real sizes
 			break
 		}
+		before := bytes
 		for i := range page.Messages {
 			m := &page.Messages[i]
 			bytes += uint64(m.Message.PayloadSize() + len(m.Message.Exchange) + len(m.Message.RoutingKey))
 			sampled, read, b.After = sampled+1, read+uint64(m.BodyBytes), m.Number+gap
 		}
+		means = append(means, (bytes-before)/uint64(len(page.Messages)))
 	}
-	return cmp.Or(bytes/max(sampled, 1), assumedProperties) * messages
+	slices.Sort(means)
+	var sum uint64
+	for _, mean := range means {
+		sum += min(mean, means[max(len(means)-2, 0)])
+	}
+	return bytes + cmp.Or(sum/uint64(max(len(means), 1)), assumedProperties)*(messages-min(sampled, messages))
 }
 
 // SpareBytes implements Space.
