@@ -210,7 +210,10 @@ func (s putQueue) apply(t *Topology) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := t.checkCopiedQueue(&q); err != nil {
+	if old := t.byID[q.ID]; old != nil && old.Hidden() && q.Hidden() && t.level >= level.Seventh {
+		q = *old // only the replica count of a hidden queue can change
+		q.Replicas = s.queue.Replicas
+	} else if err := t.checkCopiedQueue(&q); err != nil {
 		return nil, err
 	}
 	kind := QueueAdded

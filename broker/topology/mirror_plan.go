@@ -317,6 +317,8 @@ func (p *mirrorPlan) putQueues() {
 			s := p.localExchange(p.want.Exchange(q.VHost, q.Delays+q.Keeps))
 			s.group = q.Group
 			p.add(s)
+		case old != nil && q.Hidden() && q.Replicas != old.Replicas:
+			p.add(putQueue{q})
 		case old != nil && (q.Hidden() || sameStep(putQueue{*old}, putQueue{q})):
 		case old == nil, p.Remove, !p.postponedPolicies[q.VHost] && harmless(p.have.Settings(old), p.have.Settings(&q)):
 			p.add(putQueue{q})

@@ -6,11 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/restore"
 )
 
@@ -84,6 +86,39 @@ func TestASwitchoverKeepsReplicaCountsThatChangedBeforeOrAfterTheCopy(t *testing
 		awaitReplicaCounts(p.T, east, "early:3 late:2 lowered:1 one:3 stream:2 usual:3")
 		for _, name := range []string{"early", "late", "lowered", "one", "stream", "usual"} {
 			p.expectQueue(p.east, name, "1")
+		}
+	})
+}
+
+func TestAStandbyKeepsTheReplicaCountOfADelayedMessageExchange(t *testing.T) {
+	t.Parallel()
+	withRegions(t, 1, func(p pairTest) {
+		s := p.east.client()
+		s.Must(&wire.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true, Arguments: wire.Table{"x-delayed-type": "direct"}})
+		s.fillQueue("neighbor", nil) // shares its group with the exchange's hidden queue
+		p.follow()
+		start := func(c region, name, host string) {
+			spare := c.Spare()
+			spare.Name, spare.host = name, host
+			spare.Start()
+			time.Sleep(10 * time.Second)
+		}
+		start(p.east, "e4", "127.0.0.4")
+		mustCall(p.T, p.east.Machines[0], http.MethodPost, "/api/warren/replicas/grow",
+			`{"count":4,"vhost_pattern":".*","queue_pattern":".*","strategy":"all"}`, http.StatusNoContent, nil)
+		s.Must(&wire.QueueDelete{Queue: "neighbor"})
+		p.catchUp()
+		p.switchTo(p.west, p.east)
+		for i := 2; i <= 4; i++ {
+			start(p.west, fmt.Sprint("w", i), fmt.Sprint("127.0.1.", i))
+		}
+		time.Sleep(time.Minute)
+		p.west.Machines[0].Stop() // the count must also survive a restart
+		p.west.Machines[0].Start()
+		time.Sleep(30 * time.Second)
+		groups := p.west.Machines[0].Node().Status().Groups
+		if !slices.ContainsFunc(groups, func(g control.Group) bool { return len(g.Replicas) == 4 }) {
+			p.Errorf("no group has 4 replicas: %+v", groups)
 		}
 	})
 }

@@ -115,7 +115,7 @@ func (g *Grower) step(ctx context.Context) {
 		if g.left = g.left[1:]; unready[[2]int{q.size, q.placed}] || !g.unchanged(q) {
 			continue
 		}
-		if q.queue.Stream() {
+		if q.queue.Stream() || q.queue.Hidden() {
 			g.report(ctx, q, g.growStream(ctx, q))
 			continue
 		}
@@ -143,7 +143,7 @@ func (g *Grower) report(ctx context.Context, q shortQueue, err error) {
 	}
 }
 
-// growStream grows the whole group, because a stream cannot move. Once the group is large enough, it clears Queue.Replicas.
+// growStream grows the whole group, because a stream or an exchange's hidden queue cannot move. Once the group is large enough, it clears Queue.Replicas.
 func (g *Grower) growStream(ctx context.Context, q shortQueue) error {
 	if q.placed < q.size {
 		return g.Meta.GrowGroup(ctx, q.queue.Group, q.size)
