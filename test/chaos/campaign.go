@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/test/chaos/counts"
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
 	"github.com/warrenmq/warren/test/chaos/variant"
@@ -48,10 +49,11 @@ type campaign struct {
 	bed     *testbed.Testbed
 	clients *workload.Clients
 	untimed bool
+	pair    *counts.Pair // only in a campaign with the faults of the group Counts
 	// revertRounds counts the rounds of reverts that have begun.
 	revertRounds int
 	// mayExit is indexed by node number. An entry is true during a disk fault, when the node's process is allowed to exit.
-	mayExit [maxNodes + 1]atomic.Bool
+	mayExit [maxNodes + counts.StandbyNodes + 1]atomic.Bool
 }
 
 func runCampaign(ctx context.Context, cfg childConfig) (err error) {
@@ -66,8 +68,12 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 		c.rec.Record(history.Event{Type: history.FaultSkipped, Detail: reason})
 	}
 	const keptPerMinute = 10 << 20 // about twice what the streams without retention store
+	run, flags := c.run, nodeFlags(cfg.Config)
+	if cfg.injects(func(k faultKind) bool { return k.counts }) {
+		run, flags = c.runCounts, nil
+	}
 	c.bed, err = testbed.New(testbed.Config{
-		Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: nodeFlags(cfg.Config), OnExit: c.recordExit,
+		Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: flags, OnExit: c.recordExit,
 		Env:            variant.Of(cfg.Seed).Env(),
 		ExtraDiskBytes: int64(cfg.Duration/time.Minute) * keptPerMinute,
 		HostNames:      cfg.injects(func(k faultKind) bool { return k.needs == hostNames }),
@@ -83,7 +89,7 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	if cfg.Untimed {
 		c.clients.HangLimit, c.clients.Lateness = hangLimit, hangLimit
 	}
-	c.abortOn(c.run(ctx, cfg.Config))
+	c.abortOn(run(ctx, cfg.Config))
 	err = c.bed.Close()
 	c.rec.Record(history.Event{Type: history.End})
 	return err
@@ -150,7 +156,7 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 }
 
 func (c *campaign) abortOn(err error) {
-	if err != nil && !errors.Is(err, errOverdue) {
+	if err != nil && !errors.Is(err, errOverdue) && !errors.Is(err, counts.ErrViolated) {
 		c.rec.Record(history.Event{Type: history.Aborted, Detail: err.Error()})
 	}
 }

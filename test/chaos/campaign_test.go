@@ -53,6 +53,14 @@ func TestCampaignWithLastingFaults(t *testing.T) {
 	}
 }
 
+func TestCampaignWithReplicaCounts(t *testing.T) {
+	shareMachine(t)
+	// Without a duration, the campaign has one fault.
+	if report := runOrSkip(t, Config{Seed: 1, Faults: []string{"minority-kill"}, Untimed: !testtier.Long}); !report.Passed {
+		t.Errorf("the campaign found %d violations", len(report.Violations))
+	}
+}
+
 func TestCampaign(t *testing.T) {
 	shareMachine(t)
 	if report := runOrSkip(t, Config{Duration: *duration, Seed: *seed, Faults: []string{Temporary}, Untimed: !testtier.Long}); !report.Passed {

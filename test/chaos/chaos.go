@@ -111,11 +111,20 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 	}
 	defer os.Remove(child.Scratch)
 	fmt.Fprintf(progress, "%s\nrunning with %s, and writing to %s\n", child.Replay, variant.Of(cfg.Seed).Name, child.Out)
-	if err := runChild(ctx, child, progress); err != nil {
-		return nil, fmt.Errorf("the campaign in %s did not finish: %w", child.Out, err)
+	for _, part := range child.parts() {
+		if err := runChild(ctx, part, progress); err != nil {
+			return nil, fmt.Errorf("the campaign in %s did not finish: %w", part.Out, err)
+		}
+		if ctx.Err() != nil {
+			break
+		}
 	}
 	report, err := Judge(child.Out)
-	if err == nil && report.Passed && report.Moves.Completed == 0 && len(cfg.Workloads) == 0 && cfg.Duration >= time.Minute {
+	if err == nil && report.Passed {
+		err = context.Cause(ctx) // a part may be missing
+	}
+	moves := len(cfg.Workloads) == 0 && cfg.Duration >= time.Minute && child.injects(func(k faultKind) bool { return !k.counts })
+	if err == nil && report.Passed && moves && report.Moves.Completed == 0 {
 		err = fmt.Errorf("the campaign in %s has not moved a queue: %s", child.Out, report.Moves)
 	}
 	if err != nil || !report.Passed || cfg.Out != "" {
@@ -154,7 +163,7 @@ func prepare(cfg Config, progress io.Writer) (child childConfig, err error) {
 	}
 	if cfg.Out == "" {
 		child.Out, err = os.MkdirTemp("", "warren-chaos-")
-	} else if _, err = os.Stat(filepath.Join(cfg.Out, historyFile)); err == nil {
+	} else if hasHistory(cfg.Out) || hasHistory(filepath.Join(cfg.Out, Counts)) {
 		err = fmt.Errorf("%s already holds a history; choose another output directory", cfg.Out)
 	} else {
 		err = os.MkdirAll(cfg.Out, 0o755)
@@ -166,7 +175,15 @@ func prepare(cfg Config, progress io.Writer) (child childConfig, err error) {
 	return child, err
 }
 
+func hasHistory(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, historyFile))
+	return err == nil
+}
+
 func runChild(ctx context.Context, child childConfig, progress io.Writer) error {
+	if err := os.MkdirAll(child.Out, 0o755); err != nil {
+		return err
+	}
 	encoded, err := json.Marshal(child)
 	if err != nil {
 		return err
@@ -206,8 +223,24 @@ func RunIfChild() {
 	os.Exit(0)
 }
 
-// Judge reads the history in a campaign's output directory and returns the verdict.
+// Judge reads the histories in a campaign's output directory and returns the verdict.
 func Judge(dir string) (*history.Report, error) {
+	countsDir := filepath.Join(dir, Counts)
+	if !hasHistory(countsDir) {
+		return judgeHistory(dir)
+	}
+	counts, err := judgeHistory(countsDir)
+	if err != nil || !hasHistory(dir) {
+		return counts, err
+	}
+	report, err := judgeHistory(dir)
+	if err == nil {
+		report.AddCounts(counts, "in "+countsDir+": ")
+	}
+	return report, err
+}
+
+func judgeHistory(dir string) (*history.Report, error) {
 	f, err := os.Open(filepath.Join(dir, historyFile))
 	if err != nil {
 		return nil, err

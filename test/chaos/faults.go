@@ -1,8 +1,10 @@
 package chaos
 
 import (
+	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/test/chaos/counts"
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
 )
@@ -14,6 +16,8 @@ type faultKind struct {
 	needs   capability
 	lasting bool
 	reverts bool
+	counts  bool
+	side    counts.Side // the cluster that a fault of the group Counts hits
 }
 
 // faultScript says what a kind of fault does, how often and for how long.
@@ -36,9 +40,9 @@ func faultKinds() (kinds []faultKind) {
 		kinds = append(kinds, k)
 	}
 	for _, k := range lastingKinds() {
-		kinds = append(kinds, faultKind{faultScript{name: k.name, weight: 1, victims: k.victims, script: k.script}, k.needs, true, false})
+		kinds = append(kinds, faultKind{faultScript: faultScript{name: k.name, weight: 1, victims: k.victims, script: k.script}, needs: k.needs, lasting: true})
 	}
-	return append(kinds, revertKinds()...)
+	return slices.Concat(kinds, revertKinds(), countKinds())
 }
 
 // temporaryFaults returns the faults that end after a planned time.

@@ -43,7 +43,7 @@ func (p plannedFault) String() string {
 	switch {
 	case p.aimsAtMetaLeader():
 		return fmt.Sprintf("%s (a=n%d, the meta leader, b=n%d)", p.kind.name, p.a, p.b)
-	case p.kind.lasting:
+	case p.kind.lasting, p.kind.counts:
 		return fmt.Sprintf("%s (a=n%d b=n%d)", p.kind.name, p.a, p.b)
 	}
 	return fmt.Sprintf("%s (a=n%d b=n%d, %.1fs)", p.kind.name, p.a, p.b, p.hold.Seconds())
@@ -114,6 +114,7 @@ func (n *corruptNode) aim(k faultKind, order []int) {
 const (
 	Lasting   = "lasting"   // the faults that stay until the progress check has ended
 	Reverts   = "reverts"   // the faults that take disks back in time
+	Counts    = "counts"    // the faults that leave queues with few replicas without a majority, while a standby is attached
 	Temporary = "temporary" // all others
 )
 
@@ -123,6 +124,8 @@ func (k faultKind) group() string {
 		return Lasting
 	case k.reverts:
 		return Reverts
+	case k.counts:
+		return Counts
 	}
 	return Temporary
 }
@@ -149,13 +152,13 @@ func selectFaults(names []string) (kinds []faultKind, err error) {
 		return faultKinds(), nil
 	}
 	for _, name := range names {
-		if name == Lasting || name == Reverts || name == Temporary {
+		if name == Lasting || name == Reverts || name == Counts || name == Temporary {
 			kinds = append(kinds, slices.DeleteFunc(faultKinds(), func(k faultKind) bool { return k.group() != name })...)
 			continue
 		}
 		k, ok := findFault(name)
 		if !ok {
-			return nil, fmt.Errorf("unknown fault %q; choose from %s, %s, %s, %s", name, Lasting, Reverts, Temporary, strings.Join(FaultNames(), ", "))
+			return nil, fmt.Errorf("unknown fault %q; choose from %s, %s, %s, %s, %s", name, Lasting, Reverts, Counts, Temporary, strings.Join(FaultNames(), ", "))
 		}
 		kinds = append(kinds, k)
 	}

@@ -2,6 +2,8 @@ package chaos
 
 import (
 	"errors"
+	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -97,6 +99,25 @@ func TestRoundsOfRevertsShareTheDuration(t *testing.T) {
 		underLoad, rounds, err := phases(Config{Duration: 30 * time.Minute, Faults: test.faults})
 		if err != nil || underLoad.duration != test.underLoad || rounds.duration != test.rounds {
 			t.Errorf("the phases of %v take %v and %v with the error %v, want %v and %v", test.faults, underLoad.duration, rounds.duration, err, test.underLoad, test.rounds)
+		}
+	}
+}
+
+func TestFaultsOfReplicaCountsGetTheirOwnCampaign(t *testing.T) {
+	for _, test := range []struct {
+		faults []string
+		want   string
+	}{
+		{[]string{"kill", "standby-kill"}, "6m0s 5 [standby-kill] out/counts; 24m0s 3 [kill] out"},
+		{[]string{"standby-kill"}, "30m0s 5 [standby-kill] out/counts"},
+		{[]string{"kill"}, "30m0s 3 [kill] out"},
+	} {
+		var got []string
+		for _, p := range (childConfig{Config: Config{Duration: 30 * time.Minute, Nodes: 3, Faults: test.faults, Out: "out"}}).parts() {
+			got = append(got, fmt.Sprint(p.Duration, p.Nodes, p.Faults, " ", filepath.ToSlash(p.Out)))
+		}
+		if strings.Join(got, "; ") != test.want {
+			t.Errorf("the parts of %v are %q, want %q", test.faults, got, test.want)
 		}
 	}
 }

@@ -35,11 +35,11 @@ func run() (passed bool, err error) {
 	var cfg chaos.Config
 	flag.DurationVar(&cfg.Duration, "duration", 30*time.Minute, "time after which no new fault begins")
 	flag.Uint64Var(&cfg.Seed, "seed", 0, "seed for the sequence of faults (default: random)")
-	flag.IntVar(&cfg.Nodes, "nodes", 0, "number of nodes, 3 or 5 (default: 5 if the seed is divisible by 4, otherwise 3)")
+	flag.IntVar(&cfg.Nodes, "nodes", 0, "number of nodes, 3 or 5 (default: 5 if the seed is divisible by 4, otherwise 3); the faults of the group "+chaos.Counts+" have their own clusters")
 	flag.StringVar(&cfg.Warren, "warren", "", "`path` of the program under test (default: $WARREN_BIN, or a build of this tree)")
 	flag.BoolVar(&cfg.Untimed, "untimed", false, "check no bounds on real time, for a slow or busy machine")
 	flag.StringVar(&cfg.Out, "out", "", "`directory` for the history and node logs (default: a temporary one, kept on failure)")
-	flag.Func("faults", "comma-separated `kinds` of faults, or the groups "+chaos.Lasting+", "+chaos.Reverts+" and "+chaos.Temporary+" (default: all of "+strings.Join(chaos.FaultNames(), ", ")+")", func(list string) error {
+	flag.Func("faults", "comma-separated `kinds` of faults, or the groups "+chaos.Lasting+", "+chaos.Reverts+", "+chaos.Counts+" and "+chaos.Temporary+" (default: all of "+strings.Join(chaos.FaultNames(), ", ")+")", func(list string) error {
 		cfg.Faults = strings.Split(list, ",")
 		return nil
 	})

@@ -18,7 +18,8 @@ const (
 	// Stuck means that work was overdue on a healthy cluster (see Ledger.Overdue), that a queue or its dead letters could not be drained, or
 	// that a stored offset never reached the end of its stream.
 	Stuck Kind = "stuck"
-	// Stalled means that a client of a healthy node waited longer than ProgressLimit or DependentLimit during a lasting fault.
+	// Stalled means that a client of a healthy node waited longer than ProgressLimit or DependentLimit during a lasting fault. It also
+	// covers a queue with a majority that got no confirm, or whose copy did not advance, while another queue had no majority.
 	Stalled Kind = "stalled"
 	// Flapping means that repeated short stalls took too much of a client's time during a lasting fault. See stalledShare.
 	Flapping Kind = "flapping"
@@ -107,6 +108,12 @@ const (
 	WrongVerdict Kind = "wrong-verdict"
 	// WrongFiles means that a segment file is not on exactly three nodes at the end, or that a temporary file remains.
 	WrongFiles Kind = "wrong-segment-files"
+	// WrongCopy means that a standby that had caught up lacked a confirmed message or kept a deleted queue, or that the lag was too low.
+	WrongCopy Kind = "wrong-copy"
+	// WrongReplicas means that a queue or its copy on the standby did not get the replicas of its count.
+	WrongReplicas Kind = "wrong-replica-count"
+	// LeftoverGroup means that a cluster kept a queue group, or a replica of one, that it no longer needed.
+	LeftoverGroup Kind = "leftover-group"
 	// Diverged means that replicas had different states at the same log index, or did not converge at the end.
 	Diverged Kind = "digests-differ"
 	// Crashed means that a node panicked, or exited without a fault on its disk.
@@ -146,7 +153,7 @@ func Check(events []Event) []Violation {
 		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
 		checkStreamWorkload(events, final), checkFlows(events, final), checkRecoveryTimes(events), checkVerdicts(events), checkProgress(events),
 		checkSeams(events), checkSeamCoverage(events), checkJobs(events),
-		checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
+		checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events), failedChecks(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })
 	return found

@@ -25,6 +25,7 @@ type Report struct {
 	Seams      SeamStats     `json:"seams"`
 	Streams    StreamStats   `json:"streams"`
 	Moves      MoveStats     `json:"moves"`
+	Counts     Tallies       `json:"replica_counts,omitempty"`
 	Progress   ProgressStats `json:"lasting_faults"`
 	Kinds      []FaultStats  `json:"fault_kinds"`
 	Skipped    []string      `json:"skipped_faults,omitempty"`
@@ -34,7 +35,7 @@ type Report struct {
 // Judge checks and measures a history.
 func Judge(events []Event) *Report {
 	r := &Report{Seams: MeasureSeams(events), Streams: MeasureStreams(events), Progress: MeasureProgress(events), Kinds: measureFaults(events), Violations: Check(events)}
-	r.Moves = MeasureMoves(events)
+	r.Moves, r.Counts = MeasureMoves(events), measureTallies(events)
 	r.Passed = len(r.Violations) == 0
 	counts := map[Type]int{}
 	for _, e := range events {
@@ -78,6 +79,9 @@ func (r *Report) String() string {
 	}
 	if r.Moves.Requested > 0 {
 		fmt.Fprintf(&b, "Moves of queues: %s\n\n", r.Moves)
+	}
+	if len(r.Counts) > 0 {
+		fmt.Fprintf(&b, "Replica counts, with a standby:\n%s\n", r.Counts)
 	}
 	b.WriteString("Longest gaps in seconds. Targets are in parentheses and do not affect the result.\n")
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -79,22 +80,8 @@ func (n *Node) get(ctx context.Context, port, path string) ([]byte, error) {
 // Healthy returns nil if the cluster can tolerate another fault. All nodes must be ready and able to reach each other. Every group must
 // have a leader and all its replicas, and no node may be quorum-critical.
 func (t *Testbed) Healthy(ctx context.Context) error {
-	var views []cluster.Status
-	var ids []string
-	for _, n := range t.Nodes {
-		if err := n.Ready(ctx); err != nil {
-			return err
-		}
-		s, err := n.Status(ctx)
-		if err != nil {
-			return err
-		}
-		views, ids = append(views, s), append(ids, s.ID)
-	}
-	for _, s := range views {
-		if err := fullyReplicated(s, ids); err != nil {
-			return fmt.Errorf("%s reports: %w", s.Name, err)
-		}
+	if _, err := t.replicated(ctx, func(control.Group) int { return replicas }); err != nil {
+		return err
 	}
 	for _, n := range t.Nodes {
 		if _, err := n.get(ctx, managementPort, "/api/health/checks/node-is-quorum-critical"); err != nil {
@@ -102,6 +89,32 @@ func (t *Testbed) Healthy(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Settled is like Healthy for a cluster with groups of any size, which need not tolerate a fault. It returns each node's view.
+func (t *Testbed) Settled(ctx context.Context) ([]cluster.Status, error) {
+	return t.replicated(ctx, func(g control.Group) int { return min(max(g.Size, len(g.Target)), len(t.Nodes)) })
+}
+
+// replicated returns each node's view, if all nodes are ready and each group has the wanted number of replicas.
+func (t *Testbed) replicated(ctx context.Context, wanted func(control.Group) int) (views []cluster.Status, _ error) {
+	var ids []string
+	for _, n := range t.Nodes {
+		if err := n.Ready(ctx); err != nil {
+			return nil, err
+		}
+		s, err := n.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		views, ids = append(views, s), append(ids, s.ID)
+	}
+	for _, s := range views {
+		if err := fullyReplicated(s, ids, wanted); err != nil {
+			return nil, fmt.Errorf("%s reports: %w", s.Name, err)
+		}
+	}
+	return views, nil
 }
 
 // MetaLeader returns the number of the node that leads the meta group.
@@ -134,7 +147,7 @@ func (t *Testbed) Balanced(ctx context.Context) error {
 	return nil
 }
 
-func fullyReplicated(s cluster.Status, ids []string) error {
+func fullyReplicated(s cluster.Status, ids []string, wanted func(control.Group) int) error {
 	complete := func(members []string) bool {
 		return slices.Equal(slices.Sorted(slices.Values(members)), slices.Sorted(slices.Values(ids)))
 	}
@@ -153,7 +166,7 @@ func fullyReplicated(s cluster.Status, ids []string) error {
 		return fmt.Errorf("there are %d queue groups", len(s.Groups))
 	}
 	for _, g := range s.Groups {
-		placed := len(g.Replicas) == replicas && !slices.ContainsFunc(g.Replicas, func(id string) bool { return !slices.Contains(ids, id) })
+		placed := len(g.Replicas) == wanted(g) && !slices.ContainsFunc(g.Replicas, func(id string) bool { return !slices.Contains(ids, id) })
 		if !placed || (g.Leader == "" && slices.Contains(g.Replicas, s.ID)) {
 			return fmt.Errorf("group %d has leader %q and replicas %v", g.ID, g.Leader, g.Replicas)
 		}

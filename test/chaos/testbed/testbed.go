@@ -81,6 +81,8 @@ type Config struct {
 type Testbed struct {
 	Nodes []*Node
 
+	cfg         Config
+	other       *Testbed // see AddCluster
 	nameServers []*nameServer
 	cleaner     *exec.Cmd
 	cleanerPipe io.Closer
@@ -100,28 +102,13 @@ func New(cfg Config) (*Testbed, error) {
 	if err := errors.Join(run("cp", cfg.Binary, binary), createBridge()); err != nil {
 		return nil, err
 	}
-	t := &Testbed{}
-	size, clocks := cmp.Or(cfg.Nodes, replicas), filepath.Join(cfg.Scratch, "clocks")
-	if err := os.Mkdir(clocks, 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(cfg.Scratch, "clocks"), 0o700); err != nil {
 		return nil, err
 	}
-	seeds := make([]string, size)
-	for id := 1; id <= size; id++ {
-		base := filepath.Join(cfg.Scratch, nodeName(id))
-		n := &Node{
-			ID: id, Disk: &Disk{image: base + ".img", dir: base, extraBytes: cfg.ExtraDiskBytes}, netns: base + ".net", clocks: cluster.ClockOffsets(clocks),
-			binary: binary, env: cfg.Env, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
-			Flags: cfg.Flags, Secret: "secret of the chaos testbed", seeds: seeds, cgroupName: newCgroupName(),
-		}
-		n.advertise = n.clusterIP().String()
-		if cfg.HostNames {
-			n.advertise = hostName(id)
-		}
-		seeds[id-1] = n.advertise + ":" + GossipPort
-		t.Nodes = append(t.Nodes, n)
-		if err := errors.Join(n.connect(), n.Disk.Format()); err != nil {
-			return nil, errors.Join(err, t.Close())
-		}
+	t := &Testbed{cfg: cfg}
+	t.cfg.Binary = binary
+	if err := t.addNodes(1, cmp.Or(cfg.Nodes, replicas)); err != nil {
+		return nil, errors.Join(err, t.Close())
 	}
 	if cfg.HostNames {
 		if err := t.startNameServers(cfg.Scratch); err != nil {
@@ -132,6 +119,38 @@ func New(cfg Config) (*Testbed, error) {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
+}
+
+// AddCluster creates a second cluster on the same network, whose nodes have the next numbers. It may be called once. The new cluster
+// supports only the faults of single processes, and is closed with t.
+func (t *Testbed) AddCluster(nodes int) (*Testbed, error) {
+	t.other = &Testbed{cfg: t.cfg}
+	t.other.cfg.HostNames = false
+	return t.other, t.other.addNodes(len(t.Nodes)+1, nodes)
+}
+
+func (t *Testbed) addNodes(firstID, count int) error {
+	cfg, seeds := t.cfg, make([]string, count)
+	for i := range count {
+		id := firstID + i
+		base := filepath.Join(cfg.Scratch, nodeName(id))
+		n := &Node{
+			ID: id, Disk: &Disk{image: base + ".img", dir: base, extraBytes: cfg.ExtraDiskBytes}, netns: base + ".net",
+			clocks: cluster.ClockOffsets(filepath.Join(cfg.Scratch, "clocks")),
+			binary: cfg.Binary, env: cfg.Env, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
+			Flags: cfg.Flags, Secret: "secret of the chaos testbed", seeds: seeds, cgroupName: newCgroupName(),
+		}
+		n.advertise = n.clusterIP().String()
+		if cfg.HostNames {
+			n.advertise = hostName(id)
+		}
+		seeds[i] = n.advertise + ":" + GossipPort
+		t.Nodes = append(t.Nodes, n)
+		if err := errors.Join(n.connect(), n.Disk.Format()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // requireIsolation returns an error if this process shares its namespaces with its parent. The testbed must not modify shared namespaces.
@@ -176,6 +195,9 @@ func (t *Testbed) startCleaner() error {
 
 // Close kills the nodes and unmounts their disks, which releases the loop devices.
 func (t *Testbed) Close() (err error) {
+	if t.other != nil {
+		err = t.other.Close()
+	}
 	for _, n := range t.Nodes {
 		err = errors.Join(err, n.Disk.Thaw(), n.Kill(), n.Disk.unmount())
 	}
