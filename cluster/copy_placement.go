@@ -36,7 +36,7 @@ func (d *Definitions) PlaceCopies(ctx context.Context, t *topology.Topology) fun
 	}
 }
 
-// groupOfCopies returns the group of the newest of the queues that has a copy with the given number of replicas, or 0.
+// groupOfCopies returns the group of the newest of the queues that has a copy with the given number of replicas and a majority, or 0.
 func (d *Definitions) groupOfCopies(queues []*topology.Queue, size int) (group uint64) {
 	groups := d.cfg.Meta.Groups()
 	var newest *topology.Queue
@@ -46,7 +46,7 @@ func (d *Definitions) groupOfCopies(queues []*topology.Queue, size int) (group u
 			if c == nil || (newest != nil && q.ID < newest.ID) {
 				continue
 			}
-			if slices.ContainsFunc(groups, func(g meta.GroupInfo) bool { return g.ID == c.Group && g.Size == size }) {
+			if slices.ContainsFunc(groups, func(g meta.GroupInfo) bool { return g.ID == c.Group && g.Size == size && !d.lacksMajority(g) }) {
 				newest, group = q, c.Group
 			}
 		}

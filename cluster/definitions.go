@@ -383,14 +383,15 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 			if g.Size != size {
 				continue
 			}
-			electing = electing || g.Term == 0
+			down := d.lacksMajority(g) // such a group must not prevent the creation of another
+			electing = electing || (g.Term == 0 && !down)
 			if d.hasLeader(g) {
 				served = append(served, g.ID)
 			}
 			if slices.Contains(here, g.ID) {
 				led = append(led, g.ID)
 			}
-			if g.Preferred == d.cfg.Self.Node {
+			if g.Preferred == d.cfg.Self.Node && !down {
 				own, ownIsNew = true, ownIsNew || (size != d.cfg.GroupSize && g.Term == 0)
 			}
 		}
@@ -398,7 +399,9 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 			if err := d.cfg.EnsureGroup(ctx, size); err != nil {
 				return 0, fmt.Errorf("cannot create a queue group with %d replicas: %w: %w", size, leader.ErrUnavailable, err)
 			}
-			continue
+			if tries == 0 || wait.Sleep(ctx, retry.Delay(tries)) {
+				continue
+			}
 		}
 		if anywhere || len(led) == 0 {
 			led = served
@@ -426,13 +429,18 @@ func (d *Definitions) hasLeader(g meta.GroupInfo) bool {
 	if leader, hosted := d.cfg.Engines.Leader(g.ID); hosted {
 		return leader != ""
 	}
-	alive := 0
+	return len(g.Replicas) > 0 && !d.lacksMajority(g)
+}
+
+// lacksMajority reports whether at least half of a group's replicas are on nodes that are down.
+func (d *Definitions) lacksMajority(g meta.GroupInfo) bool {
+	down := 0
 	for _, id := range g.Replicas {
-		if d.cfg.Alive(id) {
-			alive++
+		if !d.cfg.Alive(id) {
+			down++
 		}
 	}
-	return alive > len(g.Replicas)/2
+	return down > 0 && 2*down >= len(g.Replicas)
 }
 
 // emptiest returns the group with the fewest queues, or 0 if the list is empty. Ties go to a group that this node leads, which

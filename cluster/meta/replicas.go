@@ -199,13 +199,14 @@ func (ga *groupAdmin) SetReplicas(ctx context.Context, group uint64, replicas []
 		SetReplicas: &pb.MetaSetReplicas{Group: group, Replicas: replicas, Term: term, Index: index}}}).err
 }
 
-// EnsureGroup ensures that some group has the given replica count and has this node as its preferred leader. Queues with a non-default
-// replica count need such a group. EnsureGroup returns once the group is in the local state.
+// EnsureGroup ensures that some group with a running majority has the given replica count and has this node as its preferred leader.
+// Queues with a non-default replica count need such a group. EnsureGroup returns once the group is in the local state.
 func (ga *groupAdmin) EnsureGroup(ctx context.Context, size int) error {
-	size = min(size, MaxReplicas)
-	set := placement.Groups(ga.placeable(), ga.cfg.Self.ID, 1, size)[0]
+	self, size, alive := ga.cfg.Self.ID, min(size, MaxReplicas), ga.cfg.living()
+	down := slices.DeleteFunc(ga.local.Groups(), func(g GroupInfo) bool { return g.Preferred != self || g.Size != size || mostLive(g.Replicas, alive) })
+	sets := slices.Repeat([]*pb.MetaReplicas{{Ids: ga.PlaceGroup(self, size)}}, len(down)+1)
 	return ga.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: &pb.MetaEnsureGroups{
-		Node: ga.cfg.Self.ID, Size: uint32(size), Sets: []*pb.MetaReplicas{{Ids: set}}, Gap: groupGap(ga.cfg, ga.local.Nodes())}}}).err
+		Node: self, Size: uint32(size), Sets: sets, Gap: groupGap(ga.cfg, ga.local.Nodes())}}}).err
 }
 
 // Replicas returns the default number of replicas per group.
