@@ -14,6 +14,7 @@
 //   - LastingCampaign keeps one fault from lasting_faults.go in place, and checks that the healthy majority serves its clients.
 //   - RevertCampaign takes one disk, a majority or all disks back in time, with the faults of test/chaos/reverts.
 //   - BalancerCampaign injects faults into a move that the balancer has started.
+//   - ReplicaCampaign changes replica counts and deletes queues, with a standby attached and a node down in either cluster.
 //   - Elastic adds, replaces and removes nodes under load.
 //
 // The faults are listed in faults.go. A process can be killed or paused, or lose power. A partition can drop or reject traffic. A disk can
