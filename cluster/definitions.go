@@ -380,7 +380,7 @@ func (d *Definitions) placeBy(ctx context.Context, locator string, size int, cho
 		own, ownIsNew, electing := false, false, false // a new group was created on demand, and has not reported a leader yet
 		groups, here := d.cfg.Meta.Groups(), d.lastingLeadership(size)
 		for _, g := range groups {
-			if g.Size != size {
+			if g.Size != size || (size != d.cfg.GroupSize && len(g.Target) > size) { // a grown group would change the requested count
 				continue
 			}
 			down := d.lacksMajority(g) // such a group must not prevent the creation of another

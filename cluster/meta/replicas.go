@@ -199,14 +199,15 @@ func (ga *groupAdmin) SetReplicas(ctx context.Context, group uint64, replicas []
 		SetReplicas: &pb.MetaSetReplicas{Group: group, Replicas: replicas, Term: term, Index: index}}}).err
 }
 
-// EnsureGroup ensures that some group with a running majority has the given replica count and has this node as its preferred leader.
-// Queues with a non-default replica count need such a group. EnsureGroup returns once the group is in the local state.
+// EnsureGroup creates a group for a non-default replica count, with this node as its preferred leader, unless the node has one that has
+// not grown and has a running majority. It returns once the group is in the local state.
 func (ga *groupAdmin) EnsureGroup(ctx context.Context, size int) error {
 	self, size, alive := ga.cfg.Self.ID, min(size, MaxReplicas), ga.cfg.living()
-	down := slices.DeleteFunc(ga.local.Groups(), func(g GroupInfo) bool { return g.Preferred != self || g.Size != size || mostLive(g.Replicas, alive) })
-	sets := slices.Repeat([]*pb.MetaReplicas{{Ids: ga.PlaceGroup(self, size)}}, len(down)+1)
-	return ga.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: &pb.MetaEnsureGroups{
-		Node: self, Size: uint32(size), Sets: sets, Gap: groupGap(ga.cfg, ga.local.Nodes())}}}).err
+	usable := func(g GroupInfo) bool { return len(g.Target) <= size && mostLive(g.Replicas, alive) }
+	unusable := slices.DeleteFunc(ga.local.Groups(), func(g GroupInfo) bool { return g.Preferred != self || g.Size != size || usable(g) })
+	sets := slices.Repeat([]*pb.MetaReplicas{{Ids: ga.PlaceGroup(self, size)}}, len(unusable)+1)
+	c := &pb.MetaEnsureGroups{Node: self, Size: uint32(size), Sets: sets, Gap: groupGap(ga.cfg, ga.local.Nodes())}
+	return ga.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: c}}).err
 }
 
 // Replicas returns the default number of replicas per group.

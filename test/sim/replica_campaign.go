@@ -260,6 +260,10 @@ func (k *replicaCampaign) declare(count int) (*countedQueue, error) {
 		return nil, err
 	}
 	k.stats[fmt.Sprint("declared with ", count)]++
+	if _, g := k.primary.Load().placement(q.name); isGrownDefault(g) && k.stats["switchovers"] > 0 {
+		q.count = len(g.Target)
+		k.stats["declared in a grown group"]++
+	}
 	k.queues = append(k.queues, q)
 	rng := rand.New(rand.NewPCG(k.rng.Uint64(), 0))
 	k.clients.Go(func() { q.runClient(k.primary.Load, rng) })

@@ -58,6 +58,10 @@ func hasMajority(g control.Group, without ...*Machine) bool {
 	})
 }
 
+// isGrownDefault reports whether a standby has grown a group of the default size. Such a group stays after a promotion, as if an operator
+// had grown it. New queues that join it get its count, and its node may need another group for the copies that keep the default count.
+func isGrownDefault(g control.Group) bool { return g.Size == defaultReplicas && len(g.Target) > g.Size }
+
 // status returns the view of the first running node.
 func (c region) status() control.Status {
 	for _, m := range c.Machines {
@@ -199,16 +203,18 @@ func (k *replicaCampaign) checkGroups() error {
 }
 
 func (c region) hasOnlyNeededGroups() error {
-	s, listed, usual := c.status(), map[uint64]bool{}, 0
+	s, listed, usual, most := c.status(), map[uint64]bool{}, 0, c.groupsPerNode*len(c.Machines)
 	for _, g := range s.Groups {
-		listed[g.ID] = true
+		if listed[g.ID] = true; isGrownDefault(g) {
+			most++
+		}
 		if g.Size == defaultReplicas {
 			usual++
 		} else if !slices.ContainsFunc(s.Queues, func(q control.Queue) bool { return q.Group == g.ID }) {
 			return fmt.Errorf("%s keeps the empty group %+v", c.site.Name, g)
 		}
 	}
-	if most := c.groupsPerNode * len(c.Machines); usual > most {
+	if usual > most {
 		return fmt.Errorf("%s has %d groups of the default size instead of %d: %+v", c.site.Name, usual, most, s.Groups)
 	}
 	for _, m := range c.Machines {

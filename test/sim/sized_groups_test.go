@@ -31,6 +31,21 @@ func TestAQueueIsDeclaredWhileTheOnlyGroupOfItsSizeHasNoMajority(t *testing.T) {
 	})
 }
 
+func TestANewQueueGetsItsReplicaCountAfterTheStandbyHasGrownAGroup(t *testing.T) {
+	t.Parallel()
+	withRegions(t, 3, func(p pairTest) {
+		p.east.client().fillQueue("grown", withReplicas(1), "1")
+		p.follow()
+		mustMoveTo(p.T, p.east.Machines[0], "grown", `,"replicas":2`)
+		awaitReplicaCounts(p.T, p.west.Machines[0], "grown:2")
+		p.check(p.west.site.Switchover(p.Context()))
+		for _, m := range p.west.Machines {
+			p.west.Publisher("client", m).fillQueue(m.Name, withReplicas(1), "1")
+		}
+		awaitReplicaCounts(p.T, p.west.Machines[0], "grown:2 w1:1 w2:1 w3:1")
+	})
+}
+
 func TestAQueueIsCopiedWhileTheStandbysOnlyGroupOfItsSizeHasNoMajority(t *testing.T) {
 	for name, through := range map[string]int{"the same group of the primary": 0, "another group": 1} {
 		t.Run(name, func(t *testing.T) {
