@@ -96,7 +96,10 @@ func parseDefinitions(file []byte) (definitionsFile, error) {
 
 // addReplicaCounts copies the counts of an exact export into the queues' entries, unless an entry has its own.
 func (d definitionsFile) addReplicaCounts() {
-	key := func(q spec.Object) string { return fmt.Sprintf("%q", []any{q["vhost"], q["name"], q["escaped"]}) }
+	key := func(q spec.Object) string {
+		escaped := spec.ObjectOf(q["escaped"])
+		return fmt.Sprintf("%q", []any{q["vhost"], q["name"], escaped["vhost"], escaped["name"]})
+	}
 	counts := make(map[string]any)
 	replicated, _ := spec.ObjectOf(d.Object["exact"])["replicated_queues"].([]any)
 	for _, v := range replicated {
