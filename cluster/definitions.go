@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -61,7 +62,8 @@ type Definitions struct {
 	logger *slog.Logger
 	unused *unused
 
-	turns [meta.MaxReplicas + 1]chan struct{} // by replica count; see placeInTurn
+	turns      [meta.MaxReplicas + 1]chan struct{} // by replica count; see placeInTurn
+	waitFailed atomic.Pointer[time.Time]           // see awaitOwnGroup
 
 	mu       sync.Mutex
 	queues   map[uint64]int // number of replicated queues in each group, including the expected ones

@@ -48,8 +48,11 @@ func (d *Definitions) isFirstQueue(size int) bool {
 }
 
 // awaitOwnGroup waits until this node leads one of its own groups, and asks their leaders to transfer them now. It leaves the caller at
-// least half of its remaining time.
+// least half of its remaining time. After a failure, it does not wait again for a while, because placements take turns.
 func (d *Definitions) awaitOwnGroup(ctx context.Context, size int) {
+	if failed := d.waitFailed.Load(); failed != nil && time.Since(*failed) < removalDelay {
+		return
+	}
 	limit := firstLeadershipWait
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
@@ -69,6 +72,7 @@ func (d *Definitions) awaitOwnGroup(ctx context.Context, size int) {
 			cancel()
 		}
 		if !wait.Sleep(ctx, 20*time.Millisecond) {
+			d.waitFailed.Store(new(time.Now()))
 			return
 		}
 	}

@@ -113,3 +113,24 @@ func TestAQueueWaitsForTheGroupThatWasCreatedForItsNode(t *testing.T) {
 		})
 	}
 }
+
+func TestDeclarationsWaitOnceForAGroupThatElectsNoLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		groups := []meta.GroupInfo{
+			{ID: 1, Size: 2, Preferred: "c", Replicas: []string{"c", "d"}, Term: 1}, {ID: 2, Size: 2, Preferred: "a", Replicas: []string{"a", "b"}},
+		}
+		d := NewDefinitions(DefinitionsConfig{
+			Self: leader.EdgeID{Node: "a", Epoch: 2}, Meta: grouped{definedHere{topology.New()}, groups}, Edge: edge.New(edge.Config{}),
+			Engines: &Engines{LeaderOf: func(id uint64) (string, bool) { return "", id == 2 }}, GroupSize: 3, Alive: func(string) bool { return true },
+		})
+		began := time.Now()
+		for range 3 {
+			if got, err := d.placeReplicated(t.Context(), "", 2, nil); got != 1 || err != nil {
+				t.Errorf("group %d, %v; want group 1", got, err)
+			}
+		}
+		if took := time.Since(began); took != firstLeadershipWait {
+			t.Errorf("three placements took %v, want %v", took, firstLeadershipWait)
+		}
+	})
+}
