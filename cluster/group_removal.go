@@ -150,7 +150,7 @@ func (r *GroupRemoval) recreate(ctx context.Context, g *Groups, info meta.GroupI
 	switch {
 	case err != nil:
 		return err
-	case s.Last > 0 && removed > 0:
+	case s.Last > 0 && removed > 0 && removed != s.Last+1: // a node that is still starting may not know of the removal
 		return r.Stable(info.ID).SetUint64(keyRemoved, 0)
 	case s.Last > 0, info.Term == 0, info.Unlisted, removed == 0 && !unused:
 	case slices.ContainsFunc(r.Meta.Nodes(), func(n meta.Node) bool { return !r.hasNoData(ctx, g, n.ID, info.ID) }):
