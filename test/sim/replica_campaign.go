@@ -38,8 +38,6 @@ type replicaCampaign struct {
 	queues  []*countedQueue
 	clients sync.WaitGroup
 	stats   ReplicaStats
-
-	powerCut time.Time // the latest one on the primary; see linkStall
 }
 
 // ReplicaCampaign declares, resizes and deletes queues with 1, 2, 3 and 5 replicas, under load and faults and with a standby attached.
@@ -217,11 +215,7 @@ func (k *replicaCampaign) drawVictim() (region, *Machine, error) {
 	return c, oneOf(k.rng, holders...), nil
 }
 
-func (k *replicaCampaign) halt(m *Machine) {
-	if oneOf(k.rng, m.Kill, m.Crash, m.Stop)(); m.powerLoss && m.c != k.standby.Cluster {
-		k.powerCut = time.Now()
-	}
-}
+func (k *replicaCampaign) halt(m *Machine) { oneOf(k.rng, m.Kill, m.Crash, m.Stop)() }
 
 // recover starts the stopped nodes, and completes the changes that the faults have prevented.
 func (k *replicaCampaign) recover() error {

@@ -17,8 +17,6 @@ import (
 const (
 	// progressTime bounds the wait for a confirm, a copy or a declaration while a node is down. A client can take callTimeout to reconnect.
 	progressTime = 25 * time.Second
-	// linkStall is how long a standby waits for a round whose node has lost power. It extends progressTime.
-	linkStall = 30 * time.Second
 	// repairTime bounds the wait for readiness, for replica counts and for the removal of groups.
 	repairTime = 90 * time.Second
 
@@ -119,17 +117,13 @@ func (k *replicaCampaign) available() []*countedQueue {
 	return slices.DeleteFunc(slices.Clone(k.queues), func(q *countedQueue) bool { return q.deleting || slices.Contains(stranded, q) })
 }
 
-func (k *replicaCampaign) patience() time.Duration {
-	return progressTime + max(0, time.Until(k.powerCut.Add(linkStall)))
-}
-
 // checkProgress requires new confirms for each available queue, and then requires that its copy has those messages.
 func (k *replicaCampaign) checkProgress() error {
 	began, confirms, positions := time.Now(), map[*countedQueue]int{}, map[*countedQueue]uint64{}
 	for _, q := range k.queues {
 		confirms[q] = q.confirms()
 	}
-	err := within(k.patience(), "wait for confirms", func() error {
+	err := within(progressTime, "wait for confirms", func() error {
 		for _, q := range k.available() {
 			if q.confirms() < confirms[q]+2 { // the first one may have been on its way
 				return fmt.Errorf("%s has a majority in both clusters, but no new confirms", q.name)
@@ -146,7 +140,7 @@ func (k *replicaCampaign) checkProgress() error {
 		return err
 	}
 	k.stats["progress checks"] += len(positions)
-	return within(k.patience(), "wait for the copies", func() error {
+	return within(progressTime, "wait for the copies", func() error {
 		status, err := k.standby.site.Status(k.tb.Context(), slices.Index(k.standby.Machines, k.standby.drawRunning(k.rng)))
 		if err != nil {
 			return err

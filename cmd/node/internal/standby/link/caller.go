@@ -55,6 +55,7 @@ type Caller struct {
 	transport *http.Transport
 	caCert    string // the authorities that transport trusts
 	preferred string // the URL to try first
+	nodes     liveness
 }
 
 // NewCaller returns a Caller. It has no goroutine or timer until its first call.
@@ -77,10 +78,14 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 		return nil, err
 	}
 	var worst *failure
+	var silent []string
 	for i, base := range urls {
 		// The last URL gets more time, because a slow login is better than none. An exchange is repeated soon, and must not stay stuck on a
 		// dead connection when a partition heals.
 		a := attempt{transport: transport, peer: &peer, base: base, name: name, alive: aliveTimeout}
+		if name == standby.CallRound {
+			a.suspected = c.nodes.watch(base)
+		}
 		if i == len(urls)-1 {
 			a.alive, a.last = headerTimeout, true
 			if name == standby.CallExchange {
@@ -90,7 +95,11 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 		body, failed := a.run(ctx, bytes.NewReader(request))
 		if failed == nil {
 			c.prefer(base)
+			c.nodes.suspect(silent)
 			return body, nil
+		}
+		if failed.class == unreachable {
+			silent = append(silent, base)
 		}
 		c.prefer(urls[(i+1)%len(urls)]) // also if ctx has ended, so that a caller with little time gets past a hung node
 		if worst == nil || failed.class > worst.class {
@@ -163,16 +172,18 @@ type attempt struct {
 	alive      time.Duration
 	last       bool // no other URL is left, so a slow name lookup does not count against alive
 	streams    bool // see Caller.Send
+	suspected  suspicion
 }
 
 func (a *attempt) run(ctx context.Context, request io.Reader) (io.ReadCloser, *failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	limit := func(d time.Duration) *time.Timer {
-		return time.AfterFunc(d, func() { cancel(fmt.Errorf("no response within %v", d)) })
+		return time.AfterFunc(d, func() { cancel(a.suspected.or(fmt.Errorf("no response within %v", d))) })
 	}
 	alive, header := limit(a.alive), limit(headerTimeout)
 	defer alive.Stop()
 	defer header.Stop()
+	defer a.suspected.shorten(header)()
 	if a.streams {
 		alive.Stop() // a proxy may buffer the request, and then nothing arrives before its end
 		header.Stop()
@@ -204,7 +215,7 @@ func (a *attempt) run(ctx context.Context, request io.Reader) (io.ReadCloser, *f
 		cancel(nil)
 		return nil, a.explainError(err)
 	}
-	b := &body{ctx: ctx, cancel: cancel, body: response.Body}
+	b := &body{ctx: ctx, cancel: cancel, body: response.Body, suspected: a.suspected}
 	if response.StatusCode == http.StatusOK && response.Header.Get("Content-Type") == standby.MediaType {
 		return b, nil
 	}
@@ -235,16 +246,18 @@ func (a *attempt) trace(alive *time.Timer) *httptrace.ClientTrace {
 
 // body is a response whose reads have a time limit. The time between reads does not count.
 type body struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	body   io.ReadCloser
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	body      io.ReadCloser
+	suspected suspicion
 }
 
 var errStalled = fmt.Errorf("the other cluster has sent nothing for %v; check the network between the clusters", readTimeout)
 
 func (b *body) Read(p []byte) (int, error) {
-	stalled := time.AfterFunc(readTimeout, func() { b.cancel(errStalled) })
+	stalled := time.AfterFunc(readTimeout, func() { b.cancel(b.suspected.or(errStalled)) })
 	defer stalled.Stop()
+	defer b.suspected.shorten(stalled)()
 	n, err := b.body.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) && b.ctx.Err() != nil {
 		err = context.Cause(b.ctx)
