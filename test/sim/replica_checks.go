@@ -177,16 +177,18 @@ func (k *replicaCampaign) hasCounts(c region, want map[string]int) error {
 		}
 	}
 	var export struct {
-		Queues []struct {
-			Name     string
-			Replicas int
+		Exact struct {
+			Queues []struct {
+				Name     string
+				Replicas int
+			} `json:"replicated_queues"`
 		}
 	}
 	if err := c.site.JSON(k.tb.Context(), 0, http.MethodGet, "/api/definitions?exact=true", nil, &export); err != nil {
 		return err
 	}
 	got := map[string]int{}
-	for _, q := range export.Queues {
+	for _, q := range export.Exact.Queues {
 		got[q.Name] = q.Replicas
 	}
 	if !maps.Equal(got, want) {
