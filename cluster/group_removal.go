@@ -201,7 +201,8 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	case !empty, !stranded && slices.ContainsFunc(others, func(id string) bool { return !r.caughtUp(ctx, id, info, s.Last) }):
 		return nil
 	}
-	if r.dueFor("discard", info) < discardDelay || !g.current(ctx) {
+	goesLast := s.Leader == g.self && len(others) > 0 // an election would add entries that the last replica could never apply
+	if r.dueFor("discard", info) < discardDelay || goesLast || !g.current(ctx) {
 		return nil
 	}
 	if now, _ := r.Meta.Group(info.ID); now.EmptyAt != info.EmptyAt {
@@ -220,11 +221,12 @@ func (r *GroupRemoval) markIfEmpty(ctx context.Context, g *Groups, info meta.Gro
 		return false, err
 	}
 	s, err := r.Replica(ctx, g.self, info.ID)
-	if err != nil || marked == s.Last+1 {
-		return err == nil, err
+	if err != nil {
+		return false, err
 	}
-	if (s.Applied != s.Last && s.Committed < info.EmptyAt) || !isEmpty(replica) || !r.due("mark", info) {
-		return false, nil
+	empty := (s.Applied == s.Last || s.Committed >= info.EmptyAt) && isEmpty(replica) && r.due("mark", info)
+	if marked == s.Last+1 || !empty {
+		return marked == s.Last+1, nil
 	}
 	return true, r.Stable(info.ID).SetUint64(keyRemoved, s.Last+1)
 }

@@ -127,6 +127,28 @@ func TestARestartDuringTheRemovalOfAGroupLeavesNoReplica(t *testing.T) {
 	}
 }
 
+func TestTheLeaderOfARemovedGroupIsDeletedLast(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		p := c.Publisher("p", m)
+		p.fillQueue("five", withReplicas(5), "1")
+		id := groupOf(m, "five").ID
+		p.Must(&wire.QueueDelete{Queue: "five"})
+		c.awaitDefaultGroups()
+		time.Sleep(5 * time.Second) // the deletion of the data follows
+		var removed []string
+		for line := range strings.Lines(c.log.String()) {
+			if strings.HasSuffix(strings.TrimSpace(line), fmt.Sprint("replica removed from this node group=", id)) {
+				removed = append(removed, strings.Fields(line)[1])
+			}
+		}
+		_, since, _ := strings.Cut(c.log.String(), "removing an empty queue group")
+		if len(removed) != 3 || removed[2] != m.Name || strings.Contains(since, "became queue group leader") {
+			t.Errorf("the replicas were deleted in the order %v, want %s last and no election", removed, m.Name)
+		}
+	})
+}
+
 func TestAnEmptyGroupOnADeadNodeHoldsUpNothing(t *testing.T) {
 	for _, end := range []string{"returns", "is wiped", "is removed", "is removed at once"} {
 		t.Run("the node "+end, func(t *testing.T) {
