@@ -100,7 +100,7 @@ func (ga *groupAdmin) RemoveReplica(ctx context.Context, group uint64, name stri
 }
 
 // Lead pins a group's leadership to the named node, even if that unbalances the queues. The node must have a replica. The previous leader
-// gets another group in exchange, so that each node keeps its number of groups.
+// gets another group in exchange, so that each node keeps its number of default-size groups.
 func (ga *groupAdmin) Lead(ctx context.Context, group uint64, name string) error {
 	g, err := ga.local.existing(group)
 	if err != nil {
@@ -117,7 +117,7 @@ func (ga *groupAdmin) Lead(ctx context.Context, group uint64, name string) error
 	case !open:
 		return fmt.Errorf("%s: %w", name, ErrNotRunning)
 	}
-	if err := ga.exchange(ctx, g, id); err != nil {
+	if err := ga.exchange(ctx, g, id); err != nil && (g.Size == ga.cfg.Replicas || !errors.Is(err, ErrNoExchange)) {
 		return err
 	}
 	return ga.retarget(ctx, g, g.Target, id, true)

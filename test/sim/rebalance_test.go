@@ -265,6 +265,19 @@ func TestTransferOfLeadershipGivesTheEmptiestGroupInExchange(t *testing.T) {
 	})
 }
 
+func TestTransferOfLeadershipNeedsNoExchangeForAnotherReplicaCount(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		c.Publisher("p", m).fillQueue("five", withReplicas(5), "1")
+		time.Sleep(5 * time.Second)
+		mustCall(t, m, http.MethodPut, "/api/queues/quorum/%2F/five/leader", `{"node":"n2"}`, http.StatusNoContent, nil)
+		time.Sleep(time.Minute)
+		if leader := groupOf(m, "five").Leader; !strings.HasPrefix(leader, "n2") {
+			t.Errorf("the leader is %s, want n2", leader)
+		}
+	})
+}
+
 func TestNewQueuesAvoidTheGroupOfAPinnedQueue(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		time.Sleep(10 * time.Second)
