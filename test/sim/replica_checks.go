@@ -128,14 +128,12 @@ func (k *replicaCampaign) checkProgress() error {
 			if q.confirms() < confirms[q]+2 { // the first one may have been on its way
 				return fmt.Errorf("%s has a majority in both clusters, but no new confirms", q.name)
 			}
+			if positions[q] = k.primary.Load().nextSeq(q.name); positions[q] == 0 { // as during the switch of a move
+				return fmt.Errorf("no replica has %s", q.name)
+			}
 		}
 		return nil
 	})
-	for _, q := range k.available() {
-		if positions[q] = k.primary.Load().nextSeq(q.name); positions[q] == 0 && err == nil {
-			err = fmt.Errorf("no replica has %s", q.name)
-		}
-	}
 	if err != nil {
 		return err
 	}
