@@ -133,6 +133,10 @@ func TestAnUnavailableQueueHoldsUpOnlyTheQueuesThatFeedIt(t *testing.T) {
 			p.expectQueue(p.west, queue, want)
 		}
 		p.expectRefusal(p.west, "a switchover", http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{TimeoutSeconds: 5}, "unavailable")
+		preview := p.expectStatus(p.west, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{DryRun: true}, http.StatusOK)
+		if !strings.Contains(preview, `"result":"failed","text":"A switchover needs all queues`) {
+			p.Errorf("the dry run of a switchover does not fail: %s", preview)
+		}
 
 		lost.Start()
 		time.Sleep(time.Minute)

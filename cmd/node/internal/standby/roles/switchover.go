@@ -84,7 +84,10 @@ func (r *Roles) previewSwitchover(ctx context.Context) (standby.Status, error) {
 	if err != nil {
 		return standby.Status{}, err
 	}
-	if lag, known := s.Lag(now); !known || lag > switchoverLag {
+	if n := len(s.Progress.Behind.Unavailable); n > 0 {
+		checks = slices.Insert(checks, 0, check(standby.SubjectHealth, standby.CheckFailed,
+			"A switchover needs all queues, and %d are unavailable; standby_status names them", n))
+	} else if lag, known := s.Lag(now); !known || lag > switchoverLag {
 		checks = slices.Insert(checks, 0, check(standby.SubjectHealth, standby.CheckWarning,
 			"A switchover waits until the standby has caught up to within %v%s", switchoverLag, lastError(&s)))
 	}
