@@ -25,7 +25,7 @@ const removalDelay = 10 * time.Second
 // discardDelay lets a replica that has just caught up mark itself as empty, before the others are deleted.
 const discardDelay = removalDelay + 2*groupsEvery
 
-// keyRemoved is the stable store key that marks a replica of a removed group as empty. Its value is the index after the replica's log.
+// keyRemoved is the stable store key that marks a replica of a removed group as empty. Its value is the removal's EmptyAt.
 var keyRemoved = []byte("Removed")
 
 // GroupRemoval removes the empty groups that were created on demand, from level 7. The definitions never prove that a group is empty,
@@ -150,8 +150,8 @@ func (r *GroupRemoval) recreate(ctx context.Context, g *Groups, info meta.GroupI
 	switch {
 	case err != nil:
 		return err
-	case s.Last > 0 && removed > 0 && removed != s.Last+1: // a node that is still starting may not know of the removal
-		return r.Stable(info.ID).SetUint64(keyRemoved, 0)
+	case s.Last > 0 && removed > 0:
+		return r.unmark(ctx, g, info.ID)
 	case s.Last > 0, info.Term == 0, info.Unlisted, removed == 0 && !unused:
 	case slices.ContainsFunc(r.Meta.Nodes(), func(n meta.Node) bool { return !r.hasNoData(ctx, g, n.ID, info.ID) }):
 	case r.due("recreate", info):
@@ -189,8 +189,8 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	others := slices.DeleteFunc(slices.Concat(s.Replicas, s.Learners), func(id string) bool {
 		return id == g.self || g.forgotten(id) || r.hasNoData(ctx, g, id, info.ID)
 	})
-	empty, err := r.markIfEmpty(ctx, g, info, replica)
-	stranded := s.Leader == "" && len(others)+1 <= len(s.Replicas)/2
+	stranded := len(others)+1 <= len(s.Replicas)/2
+	empty, err := r.markIfEmpty(ctx, g, info, replica, stranded)
 	switch {
 	case err != nil:
 		return err
@@ -201,7 +201,7 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	case !empty, !stranded && slices.ContainsFunc(others, func(id string) bool { return !r.caughtUp(ctx, id, info, s.Last) }):
 		return nil
 	}
-	goesLast := s.Leader == g.self && len(others) > 0 // an election would add entries that the last replica could never apply
+	goesLast := s.Leader == g.self && len(others) > 0 // spares the others an election
 	if r.dueFor("discard", info) < discardDelay || goesLast || !g.current(ctx) {
 		return nil
 	}
@@ -213,22 +213,34 @@ func (r *GroupRemoval) discard(ctx context.Context, g *Groups, info meta.GroupIn
 	return err
 }
 
-// markIfEmpty reports whether a replica of a removed group is known to be empty. It stores that, because a restarted replica can apply
-// its log only with a leader. Uncommitted entries after the state that was found empty come from elections, and do not count.
-func (r *GroupRemoval) markIfEmpty(ctx context.Context, g *Groups, info meta.GroupInfo, replica *group.Group) (bool, error) {
+// markIfEmpty reports whether a replica of a removed group is known to be empty. It stores that for a replica that restarts and is then
+// stranded, and so cannot apply its log. Later entries have no messages, because the group would have been relisted and the mark removed.
+func (r *GroupRemoval) markIfEmpty(ctx context.Context, g *Groups, info meta.GroupInfo, replica *group.Group, stranded bool) (bool, error) {
 	marked, err := r.mark(info.ID)
 	if err != nil {
 		return false, err
 	}
 	s, err := r.Replica(ctx, g.self, info.ID)
-	if err != nil {
+	switch {
+	case err != nil || !isEmpty(replica):
 		return false, err
+	case (s.Applied != s.Last && s.Committed < info.EmptyAt) || !r.due("mark", info):
+		return stranded && marked == info.EmptyAt, nil
+	case marked != info.EmptyAt:
+		return true, r.Stable(info.ID).SetUint64(keyRemoved, info.EmptyAt)
 	}
-	empty := (s.Applied == s.Last || s.Committed >= info.EmptyAt) && isEmpty(replica) && r.due("mark", info)
-	if marked == s.Last+1 || !empty {
-		return marked == s.Last+1, nil
+	return true, nil
+}
+
+// unmark removes the mark of a replica whose group is listed again. A node that is still starting may not know of the removal yet.
+func (r *GroupRemoval) unmark(ctx context.Context, g *Groups, id uint64) error {
+	if !g.current(ctx) {
+		return nil
 	}
-	return true, r.Stable(info.ID).SetUint64(keyRemoved, s.Last+1)
+	if now, _ := r.Meta.Group(id); now.Removed() {
+		return nil
+	}
+	return r.Stable(id).SetUint64(keyRemoved, 0)
 }
 
 // mark returns the value of keyRemoved, or 0.

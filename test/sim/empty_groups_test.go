@@ -127,6 +127,26 @@ func TestARestartDuringTheRemovalOfAGroupLeavesNoReplica(t *testing.T) {
 	}
 }
 
+// A leader that stops appends entries, which it can never commit once its follower is deleted.
+func TestTheLastReplicaOfARemovedGroupIsDeletedAfterARestart(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		p := c.Publisher("p", m)
+		p.fillQueue("two", withReplicas(2), "1")
+		p.Must(&wire.QueueDelete{Queue: "two"})
+		p.Abort()
+		time.Sleep(20 * time.Second)
+		c.Await(time.Minute, "the follower is deleted", func() bool {
+			return len(c.Machines[1].Node().Replicas())+len(c.Machines[2].Node().Replicas()) == 2*defaultGroups
+		})
+		m.Stop()
+		m.Start()
+		time.Sleep(30 * time.Second)
+		c.awaitDefaultGroups()
+		c.expectNoRevert(t)
+	})
+}
+
 func TestTheLeaderOfARemovedGroupIsDeletedLast(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[0]
