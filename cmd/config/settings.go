@@ -264,7 +264,8 @@ func (s *Settings) cluster() []Setting {
 			Meaning: "How long a node can be down before it is removed from the cluster, as with forget_cluster_node. A node that a queue needs is kept. 0 means never."},
 		{Keys: "cluster_partition_handling", Flag: partitionHandling, Default: "ignore", Value: partitionMode(&c.PauseMinority),
 			Meaning: "With pause_minority, a node that has been cut off from the majority or had a stalled disk for 15 s closes its clients, " +
-				"and refuses new ones until it recovers. With ignore, clients stay connected and wait. The other values act as ignore, with a warning."},
+				"and refuses new ones until it recovers. Repeated shorter outages add up. " +
+				"With ignore, clients stay connected and wait. The other values act as ignore, with a warning."},
 		{Flag: "meta-voters", Default: "5", Value: number(&c.MetaVoters, 0),
 			Meaning: "Number of voters in the meta group, the Raft group that stores definitions and cluster membership. Use the same odd number on all nodes."},
 		{Keys: "queue_leader_locator queue_master_locator", Flag: "queue-leader-locator", Default: "client-local", Value: oneOf(&c.LeaderLocator,

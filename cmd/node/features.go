@@ -60,7 +60,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, Certificates: b.certificateHealth(),
 		ObjectStore: b.objectStore, Claim: b.claim, Reverts: b.cluster.Reverts, Orphans: b.cluster.Engines.Orphans, ReplacedData: b.keptData,
-		Links: b.peerLinks, Throttling: b.slowNodes.Throttling, OpenFileLimit: b.cfg.openFileLimit, GoneAddresses: b.addresses.Gone,
+		Links: b.peerLinks, Throttling: b.slowNodes.Throttling, Outages: b.slowNodes.Outages, OpenFileLimit: b.cfg.openFileLimit, GoneAddresses: b.addresses.Gone,
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{

@@ -100,3 +100,30 @@ func (n *Node) cannotReach(other string) bool {
 func (n *Node) relays(other string) bool {
 	return n.Report != nil && slices.Contains(n.Report.Relayed, other)
 }
+
+const (
+	FlappingAfter = 3                // the number of unplanned outages in a series that make a node count as flapping
+	QuietAfter    = 10 * time.Minute // the time without an outage that ends a series
+)
+
+// Flapping returns the outages of a node that has failed repeatedly, or else 0. That is not a Problem, because scripts that wait for a
+// healthy cluster must not wait for its history to expire. A node with a bad network also sees its peers fail, so one witness must have no
+// more witnesses against it than the node has. mutual means that the node and its only witness blame each other.
+func (c *Cluster) Flapping(name string) (outages int, witnesses []string, mutual bool) {
+	outages, witnesses = c.witnessed(name)
+	for _, witness := range witnesses {
+		if _, against := c.witnessed(witness); len(against) <= len(witnesses) {
+			return outages, witnesses, len(witnesses) == 1 && slices.Contains(against, name)
+		}
+	}
+	return 0, nil, false
+}
+
+func (c *Cluster) witnessed(name string) (outages int, witnesses []string) {
+	for _, n := range c.Nodes {
+		if n.Report != nil && n.Report.Outages[name] >= FlappingAfter {
+			outages, witnesses = max(outages, n.Report.Outages[name]), append(witnesses, n.Name)
+		}
+	}
+	return outages, witnesses
+}

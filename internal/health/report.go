@@ -28,6 +28,8 @@ type Report struct {
 	Relayed []string `json:"relayed,omitempty"` // the peers that the node can reach only through a third node
 	Links   []Link   `json:"links,omitempty"`   // one per peer; nil before release 0.5.0
 
+	Outages map[string]int `json:"outages,omitempty"` // the unplanned outages in each peer's current series, by name
+
 	OtherSecret   string   `json:"other_secret,omitempty"`   // a node that gossips with a different cluster secret, as a noun phrase
 	GoneAddresses []string `json:"gone_addresses,omitempty"` // the IP addresses that the node uses, but its machine no longer has
 

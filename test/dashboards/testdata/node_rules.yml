@@ -23,6 +23,9 @@ tests:
       - {series: 'warren_node_finding{job="one way",instance="n1",kind="node_unreachable",member="n2"}', values: 0x12}
       - {series: 'warren_meta_leader_known{job="one way",instance="n1"}', values: 1x12}
       - {series: 'warren_node_finding{job="lossy",kind="degraded_link",member="n2"}', values: 1x12}
+      - {series: 'warren_node_flapping{job="flapping",instance="n1",member="n3"}', values: 0x3 1x8}
+      - {series: 'warren_node_flapping{job="flapping",instance="n3",member="n3"}', values: 0x3 1 0 1 0 1 0 1 0 1}
+      - {series: 'warren_node_flapping{job="flapping",instance="n3",member="n1"}', values: 0x12}
       - {series: 'warren_groups_leaderless{job="closed port",instance="n3"}', values: 1x12}
       - {series: 'warren_raft_leading{job="closed port",instance="n3",group="1"}', values: 0x12}
       - {series: 'warren_raft_leading{job="closed port",instance="n1",group="1"}', values: 1x12}
@@ -43,6 +46,7 @@ tests:
           - {value: 1, labels: '{alertname="WarrenNodeDown",job="not back",member="n1"}'}
           - {value: 1, labels: '{alertname="WarrenNodeDown",job="older release"}'}
           - {value: 1, labels: '{alertname="WarrenNodeUnreachable",job="one way",member="n3"}'}
+          - {value: 1, labels: '{alertname="WarrenNodeFlapping",job="flapping",member="n3"}'}
           - {value: 1, labels: '{alertname="WarrenNodeImpaired",job="lossy",member="n2"}'}
   - interval: 1m
     input_series:

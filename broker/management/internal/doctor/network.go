@@ -135,3 +135,19 @@ func (c *Cluster) uncheckedLinks() (texts []string) {
 	}
 	return texts
 }
+
+// flappingNotes names the nodes that have failed repeatedly. One note covers two nodes that blame each other.
+func (c *Cluster) flappingNotes() (notes []string) {
+	for _, n := range c.Health.Nodes {
+		outages, witnesses, mutual := c.Health.Flapping(n.Name)
+		ends := fmt.Sprintf(" This note ends after %.0f minutes without an outage.", health.QuietAfter.Minutes())
+		if mutual && n.Name < witnesses[0] {
+			notes = append(notes, fmt.Sprintf("The connection between %s and %s is flapping: it has had %d unplanned outages. "+
+				"Check the network between them, and both logs.", n.Name, witnesses[0], outages)+ends)
+		} else if !mutual && outages > 0 {
+			notes = append(notes, fmt.Sprintf("Node %s is flapping: %s saw %d unplanned outages. Check its log and its machine for crashes, freezes, "+
+				"disk stalls and network faults. To move its clients until the repair, run warrenctl drain on it.", n.Name, list(witnesses), outages)+ends)
+		}
+	}
+	return notes
+}

@@ -93,6 +93,9 @@ func addFindings(f *metrics.Families, c *health.Cluster) {
 			f.Gauge("warren_node_finding", "1 if doctor on this node has a finding of this kind about the member, otherwise 0.",
 				gauge(found), "member", n.Name, "kind", kind)
 		}
+		outages, _, _ := c.Flapping(n.Name)
+		f.Gauge("warren_node_flapping", "1 from a member's third unplanned outage in a series until it has had none for 10 minutes, otherwise 0.",
+			gauge(outages > 0), "member", n.Name)
 	}
 }
 

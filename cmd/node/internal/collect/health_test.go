@@ -76,3 +76,14 @@ func TestAScrapeDoesNotWaitForAStalledAssessment(t *testing.T) {
 		}
 	})
 }
+
+func TestTheMetricNamesAFlappingNode(t *testing.T) {
+	report := health.Report{Outages: map[string]int{"n2": health.FlappingAfter, "n3": health.FlappingAfter - 1}}
+	nodes := []health.NodeFacts{{Name: "n1", Contact: health.Responded, Report: &report}, {Name: "n2"}, {Name: "n3"}}
+	h := &Health{Name: "n1", Report: func() health.Report { return report }, Assess: func(context.Context) *health.Cluster {
+		return health.Assess(&health.Facts{Nodes: nodes})
+	}}
+	synctest.Test(t, func(t *testing.T) {
+		expectMetrics(t, h, `warren_node_flapping{member="n1"} 0`, `warren_node_flapping{member="n2"} 1`, `warren_node_flapping{member="n3"} 0`)
+	})
+}

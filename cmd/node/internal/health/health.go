@@ -54,6 +54,7 @@ type Config struct {
 	Orphans                func() []model.Orphan
 	ReplacedData           func() []string // see model.Report
 	Throttling             func() *model.Throttling
+	Outages                func() map[string]int // see model.Report
 	GoneAddresses          func() []string
 	OpenFileLimit          uint64 // see model.Report
 }
@@ -113,7 +114,7 @@ func (c *Checker) FullReport() model.Report {
 	r.Links, r.OtherSecret = c.cfg.Links.report(slices.DeleteFunc(ids, c.cfg.Meta.Replaced)), c.cfg.Links.Members.OtherSecret()
 	r.Throttling, r.OutOfFiles, r.GoneAddresses = c.cfg.Throttling(), outOfFiles(), c.cfg.GoneAddresses()
 	r.FullHTTP, r.Reverts = c.cfg.Endpoints.FullHTTP(), c.cfg.Reverts.Events()
-	r.Orphans, r.ReplacedData = c.cfg.Orphans(), c.cfg.ReplacedData()
+	r.Orphans, r.ReplacedData, r.Outages = c.cfg.Orphans(), c.cfg.ReplacedData(), c.cfg.Outages()
 	return r
 }
 

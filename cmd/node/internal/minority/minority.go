@@ -8,6 +8,7 @@ package minority
 import (
 	"context"
 	"log/slog"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,8 +26,14 @@ const (
 	// repeatErrorAfter is the number of polls between log lines about a listener that stays closed.
 	repeatErrorAfter = 60
 
+	minOutage   = 4  // a failure of fewer polls can be an election or a slow barrier, which all nodes would have at once
+	window      = 60 // the polls for which an outage is remembered
+	pauseAtSum  = 20 // the total of repeated outages in the window that pauses the node
+	stableAfter = 30 // the polls without an outage that end a pause after repeated outages
+
 	cutOff      = "it cannot reach a majority of its cluster"
 	diskStalled = "its disk is stalled"
+	flapping    = "it has had repeated outages, and must first work for 30 s without one"
 )
 
 // Clients is the broker core; see core.Broker.Pause.
@@ -74,19 +81,48 @@ func (p *Pauser) Run(ctx context.Context, clients Clients) error {
 			}
 		}
 	})
-	for unreached, stalled := 0, 0; wait.Sleep(ctx, tick.Until(pollInterval)); {
-		unreached = countIf(!reached.Swap(false), unreached)
-		stalled = countIf(p.cfg.DiskStalled() && !p.cfg.Alone(), stalled)
-		switch failed := max(unreached, stalled); {
-		case failed >= pauseAfter && stalled > 0: // a stalled disk also fails the barrier
+	var recent history
+	for failed, polled := 0, time.Now(); wait.Sleep(ctx, tick.Until(pollInterval)); polled = time.Now() {
+		stalled := p.cfg.DiskStalled() && !p.cfg.Alone()
+		failed = countIf(!reached.Swap(false) || stalled, failed)
+		polls := min(max(time.Since(polled)/pollInterval, 1), window)
+		for range polls { // a frozen process has missed some, and its last success is from before the freeze
+			recent.record(failed > 0 || polls > 1)
+		}
+		switch {
+		case failed >= pauseAfter && stalled: // a stalled disk also fails the barrier
 			p.pause(clients, diskStalled)
 		case failed >= pauseAfter:
 			p.pause(clients, cutOff)
+		case recent.flapping(p.Reason() != "") && !p.cfg.Alone():
+			p.pause(clients, flapping)
 		case failed == 0:
 			p.resume(clients)
 		}
 	}
 	return nil
+}
+
+// history adds up the node's recent outages.
+type history struct {
+	seconds  uint64 // one bit for each second of the window, newest lowest; set if it was part of an outage
+	run      int    // consecutive failed seconds
+	repeated bool   // the latest outage began with another one in the window
+}
+
+func (h *history) record(failed bool) {
+	h.seconds = h.seconds << 1 & (1<<window - 1)
+	if h.run = countIf(failed, h.run); h.run == minOutage {
+		h.repeated = h.seconds != 0
+	}
+	if h.run >= minOutage {
+		h.seconds |= 1<<minOutage - 1
+	}
+}
+
+// flapping reports whether repeated outages start a pause, or prolong one.
+func (h *history) flapping(paused bool) bool {
+	return h.repeated && h.seconds&(1<<stableAfter-1) != 0 && (paused || bits.OnesCount64(h.seconds) >= pauseAtSum)
 }
 
 func countIf(failed bool, count int) int {
@@ -134,6 +170,6 @@ func (p *Pauser) Collect(f *metrics.Families) {
 	if p.Reason() != "" {
 		paused = 1
 	}
-	f.Gauge("warren_node_paused", "1 while pause_minority makes the node refuse clients, because it is cut off or its disk is stalled.", paused)
+	f.Gauge("warren_node_paused", "1 while pause_minority makes the node refuse clients, because it is cut off, its disk is stalled, or it is flapping.", paused)
 	f.Counter("warren_node_pauses_total", "Number of times pause_minority has made the node close its clients.", p.pauses.Load())
 }

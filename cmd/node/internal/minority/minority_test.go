@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -26,6 +27,14 @@ func (n *fakeNode) Unpause()         { n.refusing.Store(false) }
 
 func (n *fakeNode) is(state string) bool { return strings.Contains(n.state.Load().(string), state) }
 
+// diskStalled also holds up the poll while the node is frozen.
+func (n *fakeNode) diskStalled() bool {
+	for n.is("frozen") {
+		time.Sleep(pollInterval / 10)
+	}
+	return n.is("stalled")
+}
+
 func (n *fakeNode) failIf(state string) error {
 	if n.is(state) {
 		return errors.New(state)
@@ -33,32 +42,50 @@ func (n *fakeNode) failIf(state string) error {
 	return nil
 }
 
-func TestOnlyALastingFaultPausesTheNode(t *testing.T) {
+func TestOnlyLastingOrRepeatedFaultsPauseTheNode(t *testing.T) {
 	type step struct {
 		state   string
 		seconds int
 		reason  string
 	}
+	flaps := func(fault string) []step {
+		return slices.Concat([]step{{fault, 10, ""}, {"", 3, ""}, {fault, 12, "unchecked"}, {"", 3, flapping}},
+			slices.Repeat([]step{{fault, 10, flapping}, {"", 3, flapping}, {fault, 5, flapping}, {"", 25, flapping}}, 5),
+			[]step{{"", 8, ""}, {"", 60, ""}, {fault, 12, ""}, {"", 3, ""}})
+	}
 	for name, steps := range map[string][]step{
-		"short faults do not add up":   {{"cut", 12, ""}, {"", 3, ""}, {"cut", 12, ""}, {"stalled", 12, ""}},
-		"a partition":                  {{"cut", 17, cutOff}, {"", 3, ""}},
-		"both faults must end":         {{"cut stalled", 17, diskStalled}, {"cut", 3, cutOff}, {"stalled", 3, "any"}, {"", 3, ""}},
-		"a single node never pauses":   {{"alone cut stalled", 59, ""}},
-		"a port in use is tried again": {{"cut", 17, cutOff}, {"busy", 3, ""}, {"", 3, ""}},
+		"repeated cuts add up":                 flaps("cut"),
+		"repeated stalls add up":               flaps("stalled"),
+		"repeated freezes add up":              flaps("frozen"),
+		"different faults add up":              {{"cut", 12, ""}, {"stalled", 6, diskStalled}, {"", 3, ""}},
+		"rare faults do not add up":            slices.Repeat([]step{{"cut", 12, ""}, {"", 50, ""}, {"stalled", 12, ""}, {"", 50, ""}}, 5),
+		"elections do not add up":              slices.Repeat([]step{{"cut", 2, ""}, {"", 2, ""}}, 50),
+		"one long freeze":                      {{"frozen", 300, ""}, {"cut", 10, ""}, {"", 3, ""}},
+		"a second long cut prolongs the pause": {{"cut", 17, cutOff}, {"", 3, ""}, {"cut", 17, cutOff}, {"", 25, flapping}, {"", 8, ""}},
+		"a frozen single node never pauses":    slices.Repeat([]step{{"alone frozen", 10, ""}, {"alone", 3, ""}}, 5),
+		"a partition":                          {{"cut", 17, cutOff}, {"", 3, ""}},
+		"both faults must end":                 {{"cut stalled", 17, diskStalled}, {"cut", 3, cutOff}, {"stalled", 3, "any"}, {"", 3, ""}},
+		"a single node never pauses":           {{"alone cut stalled", 59, ""}},
+		"a port in use is tried again":         {{"cut", 17, cutOff}, {"busy", 3, ""}, {"", 3, ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var n fakeNode
 				n.Unpause()
+				n.state.Store("")
 				p := New(Config{
 					Barrier: func(context.Context) error { return n.failIf("cut") }, PauseListeners: n.pauseListeners,
-					DiskStalled: func() bool { return n.is("stalled") }, Alone: func() bool { return n.is("alone") }, Logger: slog.New(slog.DiscardHandler),
+					DiskStalled: n.diskStalled, Alone: func() bool { return n.is("alone") }, Logger: slog.New(slog.DiscardHandler),
 				})
 				go p.Run(t.Context(), &n)
+				time.Sleep(pollInterval / 2) // the state must not change at the instant of a poll
 				for _, s := range steps {
 					n.state.Store(s.state)
 					time.Sleep(time.Duration(s.seconds) * time.Second)
 					synctest.Wait()
+					if s.reason == "unchecked" { // a frozen node can pause only when it continues
+						continue
+					}
 					if closed := n.portClosed.Load(); closed != (s.reason != "" || n.is("busy")) {
 						t.Fatalf("after %+v: portClosed is %v", s, closed)
 					}

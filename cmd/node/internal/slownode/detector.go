@@ -1,12 +1,14 @@
 package slownode
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 const (
@@ -148,7 +150,9 @@ const (
 	minBackoff = 10 * time.Second
 	maxBackoff = 5 * time.Minute
 	// forgetAfter is the failure-free time after which a node's earlier failures no longer count.
-	forgetAfter = 10 * time.Minute
+	forgetAfter = health.QuietAfter
+	minOutage   = time.Second      // how long a link must stay down to count in a series; it has been silent for a second before that
+	absentAfter = 30 * time.Second // the downtime after which a peer no longer suggests that the loss of another is this node's fault
 )
 
 // probation computes the delay before a recovered node gets its leaderships back.
@@ -173,6 +177,7 @@ func (p *probation) remaining(now time.Time) time.Duration {
 // outages tracks the failures of one peer.
 type outages struct {
 	probation
+	series  series
 	raised  time.Time // when a failure last increased the delay
 	up      bool
 	planned bool // set while the peer is shut down or drained
@@ -193,6 +198,29 @@ func (o *outages) observe(now time.Time, up, excused bool) (recovered bool) {
 	o.counted = !up && !excused && (o.up || o.counted)
 	o.up = up
 	return recovered
+}
+
+// series counts a peer's outages for the health model. The backoff merges quick successions, and ignores outages that leave no majority.
+type series struct {
+	count          int
+	down, ended    time.Time // the start of the current outage, or zero, and the end of the latest one that counted
+	epoch          uint64    // of the peer's process; 0 until the peer has been up
+	planned, local bool      // what has explained the current outage at any time
+}
+
+// observe records the peer's state. local means that this node is the likely cause of an outage, which does not explain a new process.
+func (s *series) observe(now time.Time, up bool, epoch uint64, planned, local bool) {
+	if now.Sub(s.ended) >= forgetAfter {
+		s.count = 0
+	}
+	if s.planned, s.local = s.planned || planned, s.local || local; !up {
+		s.down = cmp.Or(s.down, now)
+		return
+	}
+	if lasted := now.Sub(cmp.Or(s.down, now)) >= minOutage; s.epoch != 0 && !s.planned && (epoch != s.epoch || (lasted && !s.local)) {
+		s.count, s.ended = s.count+1, now
+	}
+	s.down, s.epoch, s.planned, s.local = time.Time{}, epoch, planned, local
 }
 
 const (

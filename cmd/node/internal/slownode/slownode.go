@@ -53,6 +53,7 @@ type Watcher struct {
 	peers    map[string]outages // by ServerID
 	throttle throttle
 	planned  time.Time // when a peer last began or ended a planned outage
+	thawed   time.Time // when this node last continued after a freeze
 }
 
 // New returns a Watcher.
@@ -77,7 +78,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 				links[n.ID] = l
 			}
 		}
-		w.checkPeers(now, nodes, links)
+		w.checkPeers(now, now.Sub(due), nodes, links)
 		w.sampler.add(now.Sub(due), slices.Collect(maps.Values(links)))
 		if now.Sub(w.sampler.began) > sampleInterval-pollInterval/2 {
 			w.checkQuota(now, nodes)
@@ -86,14 +87,24 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-// checkPeers counts the peers' failures. links holds the healthy links.
-func (w *Watcher) checkPeers(now time.Time, nodes []meta.Node, links map[string]peer.LinkStatus) {
+// checkPeers counts the peers' failures. late is the delay of this poll, and links holds the healthy links.
+func (w *Watcher) checkPeers(now time.Time, late time.Duration, nodes []meta.Node, links map[string]peer.LinkStatus) {
 	isolated := 1+len(links) <= len(nodes)/2 // if no majority is reachable, the fault is probably local
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	maps.DeleteFunc(w.peers, func(id string, _ outages) bool {
 		return !slices.ContainsFunc(nodes, func(n meta.Node) bool { return n.ID == id })
 	})
+	if late >= minOutage {
+		w.thawed = now
+	}
+	lost := 0
+	for id, o := range w.peers {
+		if !links[id].Healthy && (o.series.down.IsZero() || now.Sub(o.series.down) < absentAfter) {
+			lost++
+		}
+	}
+	local := (isolated && lost > 1) || now.Sub(w.thawed) < 2*minOutage // after a freeze, the links need a moment to fail
 	for _, n := range nodes {
 		if n.ID == w.cfg.Self {
 			continue
@@ -105,6 +116,7 @@ func (w *Watcher) checkPeers(now time.Time, nodes []meta.Node, links map[string]
 			o.planned, w.planned = planned, now
 		}
 		recovered := o.observe(now, up, planned || isolated)
+		o.series.observe(now, up, links[n.ID].Epoch, planned, local)
 		w.peers[n.ID] = o
 		if recovered && o.delay > 0 {
 			w.cfg.Logger.Info("node has failed repeatedly; delaying the return of its leadership", "peer", n.Name, "delay", o.delay)
@@ -211,6 +223,17 @@ func (w *Watcher) Flapping(serverID string) bool {
 	defer w.mu.Unlock()
 	o := w.peers[serverID]
 	return o.counted || o.remaining(time.Now()) > 0
+}
+
+// Outages returns the number of outages in each peer's current series, by name.
+func (w *Watcher) Outages() map[string]int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	byName := make(map[string]int)
+	for id, o := range w.peers {
+		byName[security.NodeName(id)] += o.series.count // a node that returned with an empty disk has two ServerIDs
+	}
+	return byName
 }
 
 // Collect adds the metrics.

@@ -32,6 +32,14 @@ groups:
         annotations:
           summary: "{{ $labels.member }} has the finding {{ $labels.kind }}"
           description: The node's network, CPU, disk or open file limit holds it back. warrenctl doctor gives the cause and the remedy.
+      # Outages that are each too short for WarrenNodeDown. A scrape of the flapping node itself can fail, so any node's report counts.
+      - alert: WarrenNodeFlapping
+        expr: max by (job, member) (warren_node_flapping) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} has failed repeatedly"
+          description: Its clients wait or reconnect each time. Check its log and its machine for crashes, freezes, disk stalls and network faults. warrenctl drain moves its clients. The alert ends after 10 minutes without an outage.
       - alert: WarrenNobodyAnswers
         expr: group by (job) (last_over_time(warren_nodes[1d])) unless group by (job) (warren_nodes)
         for: 2m
