@@ -79,7 +79,7 @@ var mayImport = map[string][]string{
 	"cluster/internal/objectcache": {"cluster/internal/streamfile", "cluster/log", "broker/queue"},
 	"cluster/internal/streamarchive": {
 		"cluster/internal/dataloss", "cluster/internal/objectcache", "cluster/internal/streamfile", "cluster/log", "cluster/peer", "cluster/security", "proto",
-		"broker/leader", "broker/level", "broker/queue", "internal/health",
+		"cluster/internal/streamarchive/internal", "broker/leader", "broker/level", "broker/queue", "internal/health",
 	},
 	"cluster": {
 		"internal/health",

@@ -39,6 +39,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/dataloss"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive/internal/holds"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/wait"
@@ -118,7 +119,7 @@ type Archive struct {
 	writer  segmentWriter
 	sweeper sweeper
 	wanted  chan struct{} // signaled when the replica may lack a file that its state lists
-	holds   holds
+	holds   holds.Set
 	evictor evictor
 	tiering atomic.Pointer[tiering] // nil unless this replica leads
 
@@ -208,10 +209,21 @@ func (a *Archive) StoredFiles() []streamfile.ID {
 // RemoveFile deletes a file although the state lists it. It does nothing while KeepFiles protects the files.
 func (a *Archive) RemoveFile(id streamfile.ID) error {
 	return a.change(func() error {
-		if a.holds.oldest() != noHold {
+		if a.holds.Oldest() != holds.None {
 			return nil
 		}
 		return a.node.Files.Remove(id)
+	})
+}
+
+// KeepFiles keeps every segment that the state lists now or later readable, until release is called. Release may be called repeatedly.
+// A segment that is already offloaded keeps only its object.
+func (a *Archive) KeepFiles() (release func()) {
+	var remove func()
+	a.group.Locked(func(*queue.State) { remove = a.holds.Add(a.group.ProgressLocked().Applied) })
+	return sync.OnceFunc(func() {
+		remove()
+		wait.Signal(a.sweeper.wake)
 	})
 }
 

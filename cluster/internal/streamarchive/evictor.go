@@ -130,7 +130,7 @@ func (e *evictor) mayDelete(id streamfile.ID, f *eviction) (segment queue.Segmen
 	a := e.archive
 	a.group.Locked(func(s *queue.State) {
 		segment, ok = offloadedCopyOf(s, id)
-		ok = ok && !a.group.ProgressLocked().Halted && a.holds.oldest() >= f.applied
+		ok = ok && !a.group.ProgressLocked().Halted && a.holds.Oldest() >= f.applied
 	})
 	return segment, ok
 }

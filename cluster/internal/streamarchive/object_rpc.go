@@ -23,7 +23,7 @@ func (s segmentObjectsServer) OldestHold(_ context.Context, request *pb.SegmentH
 	if err != nil {
 		return nil, err
 	}
-	return &pb.SegmentHoldReply{Applied: a.holds.oldest()}, nil
+	return &pb.SegmentHoldReply{Applied: a.holds.Oldest()}, nil
 }
 
 func (s segmentObjectsServer) SeesObject(ctx context.Context, request *pb.SegmentObjectRequest) (*pb.SegmentObjectReply, error) {
@@ -54,12 +54,12 @@ func (a *Archive) uploadersAmong(files []*pb.SegmentFileKey) map[uint32]string {
 	return uploaders
 }
 
-// oldestHold returns the lowest result of holds.oldest among the replicas that respond.
+// oldestHold returns the lowest result of holds.Oldest among the replicas that respond.
 func (a *Archive) oldestHold(ctx context.Context) (oldest uint64, allResponded bool) {
 	replies, allResponded := askReplicas(ctx, a, a.otherMembers(), func(ctx context.Context, c pb.SegmentObjectsClient) (*pb.SegmentHoldReply, error) {
 		return c.OldestHold(ctx, &pb.SegmentHoldRequest{Group: a.ID, Epoch: a.Epoch})
 	})
-	oldest = a.holds.oldest()
+	oldest = a.holds.Oldest()
 	for _, reply := range replies {
 		oldest = min(oldest, reply.Applied)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive/internal/holds"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -101,7 +102,7 @@ func (s *sweeper) sweep(ctx context.Context) (done bool) {
 func (s *sweeper) standingOf(id streamfile.ID) (is standing, segment queue.Segment) {
 	a := s.archive
 	a.group.Locked(func(state *queue.State) {
-		if a.group.ProgressLocked().Halted || a.holds.oldest() != noHold || listsFile(state, id) {
+		if a.group.ProgressLocked().Halted || a.holds.Oldest() != holds.None || listsFile(state, id) {
 			return
 		}
 		if _, ok := offloadedCopyOf(state, id); ok { // the evictor decides
