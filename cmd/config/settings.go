@@ -354,7 +354,7 @@ func (s *Settings) resources() []Setting {
 			Read: diskFree, Value: limit(&c.DiskFreeLimit, alarm.ParseDiskFreeLimit),
 			Meaning: "Free disk space below which the disk alarm blocks publishers. " +
 				"Give a size, or a multiple of the node's memory such as 1.0. The effective limit is at least 160 MiB. " +
-				"0 disables the limit."},
+				"0 disables the limit, except on a node with tiered streams."},
 		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes),
 			Meaning: "Memory limit for messages in non-durable and exclusive queues. When half of it is used, the oldest messages are moved to disk. " +
 				"0 uses 1/8 of the node's memory, up to 64 MiB."},

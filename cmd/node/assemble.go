@@ -88,6 +88,7 @@ type builder struct {
 	server    *peer.Server
 	captures  *capture.Service
 	slowNodes *slownode.Watcher
+	tiering   *diskwatch.Tiering
 	peerLinks *health.Links
 	gate      *gate.Gate
 
@@ -327,11 +328,12 @@ func (b *builder) assembleAlarms() (err error) {
 			b.cfg.Logger.Warn("/proc is not readable, so memory use is estimated and cgroup limits are unknown; mount /proc or set --memory", "error", err)
 		}
 	}
+	b.tiering = &diskwatch.Tiering{Resources: b.cfg.resources(), Limits: b.cfg.World.SegmentLimits, LogNeeds: b.log.Needs()}
 	b.cluster.Alarms, err = alarm.New(alarm.Config{
 		Self: b.cluster.Self.Node, Resources: b.cfg.resources(),
 		Watermark: b.cfg.Watermark, DiskFreeLimit: b.cfg.DiskFreeLimit,
 		DiskNeeded: uint64(b.log.NeedsFor(int64(b.cfg.MaxMessageBytes))), MemoryLimit: b.followWatermark,
-		DiskShortage: func() string { return diskwatch.Shortage(b.log, b.cluster.Host) },
+		DiskShortage: func() string { return diskwatch.Shortage(b.log, b.cluster.Host, b.tiering) },
 		InFlight:     b.memory.Budget.Traffic, MemoryTarget: b.cfg.MemoryTarget,
 		ClusterAlarm: func() string { return b.gate.LagAlarm() }, // a closure, because the gate is created later
 		QueueAlarm:   func() map[queue.ID]string { return b.gate.QueueAlarm() },

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/transient"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/membership"
@@ -135,7 +136,11 @@ func (b *builder) assembleHost() (err error) {
 		},
 		Streams: group.StreamConfig{
 			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,
-			CheckSpace: b.cluster.Alarms.CheckHeadroom, Memory: b.memory.Budget,
+			CheckSpace: b.cluster.Alarms.CheckHeadroom, CheckTieringSpace: b.tiering.CheckSpace, Memory: b.memory.Budget,
+			BlockedByDisk: func(id uint64) bool {
+				reason, _, blocked := b.cluster.Alarms.BlockedOn(b.cluster.Self.Node, b.view.Replicas(id))
+				return blocked && reason != alarm.Memory.Reason()
+			},
 			Objects: b.objects(), ClusterID: func() string { return b.cluster.Meta.Status().ClusterID }, CheckOwner: checkOwner, Arguments: b.queueArguments,
 			KeepObjects:     func() bool { return !b.claim.KeepUntil().IsZero() },
 			ObjectScrubRate: b.cfg.ObjectStore.scrubRate(), ObjectScrubInterval: b.cfg.ObjectStore.scrubInterval(),

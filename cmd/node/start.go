@@ -150,6 +150,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("slow node detection", b.slowNodes.Run)
 	if b.claim != nil {
 		p.start("object store claim", b.claim.Run)
+		p.start("disk space for tiering", func(ctx context.Context) error { return b.tiering.Run(ctx, b.cluster.Alarms, b.cluster.Host) })
 	}
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)

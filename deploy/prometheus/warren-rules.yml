@@ -125,7 +125,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Disk alarm on {{ $labels.instance }}: publishers may be blocked"
-          description: Leadership moves to other nodes. Publishers are blocked if a majority of a queue's replicas have an alarm. Consume or purge queues, or free disk space. The alarm clears automatically.
+          description: Leadership moves to other nodes. Publishers are blocked if a majority of a queue's replicas have an alarm. Add disk space, or run warrenctl doctor to see what holds the space. The alarm clears automatically.
       - alert: WarrenDiskFillsUp
         expr: predict_linear(rabbitmq_disk_space_available_bytes[6h], 24 * 3600) < rabbitmq_disk_space_available_limit_bytes
         for: 1h

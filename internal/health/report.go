@@ -25,6 +25,8 @@ type Report struct {
 	DiskFull    bool `json:"disk_full,omitempty"` // there is no space for the next log segment
 	DiskStalled bool `json:"disk_stalled,omitempty"`
 
+	DiskUse DiskUse `json:"disk_use,omitzero"` // only during a disk alarm, and from release 0.6.0
+
 	Relayed []string `json:"relayed,omitempty"` // the peers that the node can reach only through a third node
 	Links   []Link   `json:"links,omitempty"`   // one per peer; nil before release 0.5.0
 
@@ -59,6 +61,13 @@ type Report struct {
 
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`
+}
+
+// DiskUse has the bytes of the message bodies on a node's disk.
+type DiskUse struct {
+	Queues  uint64 `json:"queues"`
+	Streams uint64 `json:"streams"` // that are not tiered
+	Tiered  uint64 `json:"tiered"`
 }
 
 // Revert is one sign that a disk has gone back in time.

@@ -37,7 +37,7 @@ type archiver struct {
 
 	// These fields are owned by run.
 	commits  map[queue.ID]pendingCommit
-	aging    map[queue.ID]time.Time // when an unchanged stream becomes due because of its age, in cluster time
+	aging    map[queue.ID]time.Time // when an unchanged stream may become due, in cluster time
 	earliest time.Time              // no time in aging is before it; zero if aging is empty
 	headers  headerMeter
 	running  sync.WaitGroup
@@ -109,6 +109,8 @@ func (ar *archiver) run(ctx context.Context) {
 // pass starts and stops the commits of pending segments, and returns the commands that close the segments that are due.
 func (ar *archiver) pass(ctx context.Context) (closes []queue.Command) {
 	now, free := ar.archive.node.cfg.Clock.Now(), MaxPending
+	blockedByDisk := ar.archive.node.cfg.Storage.BlockedByDisk
+	blocked := blockedByDisk != nil && blockedByDisk(ar.archive.ID)
 	var boundaries []boundary
 	ar.archive.group.Locked(func(s *queue.State) {
 		ar.noteAged(now)
@@ -129,7 +131,7 @@ func (ar *archiver) pass(ctx context.Context) (closes []queue.Command) {
 			delete(ar.aging, id)
 			q, b := s.Queue(id), boundary{CloseSegment: queue.CloseSegment{Queue: id}}
 			commits := len(ar.commits)
-			if c, due := ar.inspect(ctx, q, now); due {
+			if c, due := ar.inspect(ctx, q, now, blocked); due {
 				b.CloseSegment, b.due = c, true
 			}
 			if b.due || len(ar.commits) > commits {
@@ -182,7 +184,7 @@ func (ar *archiver) wakeAt(t time.Time) {
 }
 
 // inspect takes the next step for one stream, which may have been deleted. The caller holds the state lock.
-func (ar *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time) (c queue.CloseSegment, due bool) {
+func (ar *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time, blocked bool) (c queue.CloseSegment, due bool) {
 	if q == nil {
 		return c, false
 	}
@@ -202,13 +204,20 @@ func (ar *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time) 
 	}
 	l := &ar.archive.node.cfg.Storage.Limits
 	_, _, archived := q.Archived()
-	inLog := q.Bytes() - archived
-	c, due = q.NextBoundary(queue.SegmentLimits{Bytes: l.Bytes, MinBytes: max(l.MinBytes, inLog/backlogShare), Runs: l.Runs, Age: l.Age}, now)
+	inLog, size, tiered := q.Bytes()-archived, l.Bytes, q.Settings().Local.Set()
+	if tiered && blocked { // no publisher can fill the segment before its upload has ended the alarm
+		size = min(size, max(inLog, l.MinBytes))
+	}
+	c, due = q.NextBoundary(queue.SegmentLimits{Bytes: size, MinBytes: max(l.MinBytes, inLog/backlogShare), Runs: l.Runs, Age: l.Age}, now)
 	if due || inLog < l.MinBytes {
 		return c, due
 	}
 	for oldest := range q.Runs(0) {
-		if at := time.Unix(0, oldest.At).Add(l.Age); at.After(now) { // otherwise the stream is sealed or being restored
+		at := time.Unix(0, oldest.At).Add(l.Age)
+		if tiered { // an alarm does not wake the archiver
+			at = now.Truncate(time.Second).Add(time.Second)
+		}
+		if at.After(now) { // otherwise the stream is sealed or being restored
 			ar.aging[q.ID()] = at
 			ar.wakeAt(at)
 		}

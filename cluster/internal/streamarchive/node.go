@@ -25,7 +25,11 @@ type StorageConfig struct {
 	Limits Limits
 	// CheckSpace fails if writing the given number of bytes would raise the disk alarm. Nil means that there is always space.
 	CheckSpace func(bytes int64) error
-	Memory     *budget.Budget // the budget for large messages that are being copied; nil means unlimited
+	// CheckTieringSpace replaces CheckSpace for the files whose upload frees space. It lets them use space below the disk limit.
+	CheckTieringSpace func(bytes int64) error
+	// BlockedByDisk reports whether disk alarms block the publishers of a group that this node leads. Nil means never.
+	BlockedByDisk func(group uint64) bool
+	Memory        *budget.Budget // the budget for large messages that are being copied; nil means unlimited
 
 	Objects   objectstore.Store // the store for offloaded segments; nil if the node has none
 	ClusterID func() string     // the cluster's current ID, or "" while it is unknown; required with Objects

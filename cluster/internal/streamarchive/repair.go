@@ -412,8 +412,8 @@ func (r *Repairer) fetch(ctx context.Context, m *missingSegment, sources []strin
 
 func (r *Repairer) fetchFrom(ctx context.Context, m *missingSegment, node string) (err error) {
 	n := r.archive.node
-	if err := n.cfg.Storage.CheckSpace(int64(m.Size)); err != nil {
-		return fmt.Errorf("%w: %w", errNoCopySpace, err)
+	if err := checkFileSpace(r.archive, m.Queue, r.archive.Tiering(false).DueBytes > 0, int64(m.Size), 0); err != nil { // only a leader uploads
+		return err
 	}
 	d, err := r.files.Download(m.id)
 	if err != nil {

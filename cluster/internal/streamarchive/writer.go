@@ -250,14 +250,26 @@ func (w *segmentWriter) status(segment *queue.Segment) (needed, pending bool) {
 	return pending || (needed && !committed.Offloaded && !w.archive.node.Files.Has(streamfile.IDOf(w.archive.ID, &committed))), pending
 }
 
-// check fails if the copy is no longer needed, or if the rest of it would leave too little disk space. The copy frees no space until the
-// log is compacted, so it leaves room for one more segment.
+// check fails if the copy is no longer needed, or if the rest of it would leave too little disk space.
 func (w *segmentWriter) check(segment *queue.Segment, copied int64) error {
 	if needed, _ := w.status(segment); !needed {
 		return errNotPending
 	}
-	cfg := w.archive.node.cfg.Storage
-	if err := cfg.CheckSpace(max(int64(segment.Bytes)-copied, 0) + int64(cfg.Limits.Bytes)); err != nil {
+	rest, spare := max(int64(segment.Bytes)-copied, 0), int64(w.archive.node.cfg.Storage.Limits.Bytes)
+	return checkFileSpace(w.archive, segment.Queue, true, rest, spare)
+}
+
+// checkFileSpace fails if there is no space for more bytes of a stream's file. A file that tiering needs may use space below the disk
+// limit, because only its upload can end the alarm. Any other file frees no space, so it must leave the spare bytes above the limit.
+func checkFileSpace(a *Archive, id queue.ID, forUpload bool, bytes, spare int64) error {
+	a.group.Locked(func(s *queue.State) {
+		forUpload = forUpload && s.Queue(id) != nil && s.Queue(id).Settings().Local.Set()
+	})
+	check := a.node.cfg.Storage.CheckSpace
+	if tiering := a.node.cfg.Storage.CheckTieringSpace; forUpload && tiering != nil {
+		check, spare = tiering, 0
+	}
+	if err := check(bytes + spare); err != nil {
 		return fmt.Errorf("%w: %w", errNoCopySpace, err)
 	}
 	return nil

@@ -44,7 +44,7 @@ func blockedPublishers(blocked []Client) (found []Finding) {
 		found = append(found, Finding{
 			Kind: "publishers_blocked", Severity: Critical, Summary: "Publishers are blocked: " + reason,
 			Evidence: []string{"The broker has stopped reading from " + count(len(byReason[reason]), "connection") + "."}, Publishers: busiest(byReason[reason]),
-			Remedy: "Consume or purge messages, or add memory or disk space. If the reason names a quota, raise that limit of the virtual host or user.",
+			Remedy: "Resolve the finding about the alarm. If the reason names a quota, raise that limit of the virtual host or user, or store less.",
 		})
 	}
 	return found

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -80,7 +81,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		set(Critical, "Publishers to the queues that it leads are blocked.", "Consume or purge messages, or give the node more memory.")
 		if p.Cause == "disk" {
 			f.Evidence = append(f.Evidence, "Its replicas do not count toward the failure tolerance.")
-			f.Remedy = "Consume or purge messages, or give the node more disk space."
+			c.explainDiskUse(f, cmp.Or(c.Health.Node(p.Node).Report, new(health.Report)).DiskUse)
 		} else if p.Cause == health.StandbyLag {
 			set(Critical, "All publishers are blocked until the standby follows again.",
 				"Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag on the primary.")

@@ -20,6 +20,9 @@ var storeRemedies = map[objectstore.Cause]string{
 	objectstore.Full:     "Add space to the store, raise the bucket's quota, or shorten the streams' retention.",
 }
 
+// stopsTiering lists the kinds of problems that keep segment files on the disks.
+var stopsTiering = []string{health.StoreFailing, health.StoreNotConfigured, health.ObjectsNotOwned, health.UploadsOverdue, health.ObjectsNotVisible}
+
 // explainTiering adds the evidence and the remedy to a finding about tiered streams.
 func (c *Cluster) explainTiering(f *Finding, p *health.Problem) {
 	sum := c.sumTiering(p)
@@ -59,6 +62,31 @@ func (c *Cluster) explainTiering(f *Finding, p *health.Problem) {
 		f.Evidence = append(f.Evidence, "The last error was: "+sum.Error+".")
 	}
 	f.Evidence = append(f.Evidence, affected(p, "", "This affects these queue groups: %s.")...)
+}
+
+// explainDiskUse chooses the remedy for a disk alarm by the kind of queue that holds the most space. Consuming frees nothing in a stream.
+func (c *Cluster) explainDiskUse(f *Finding, use health.DiskUse) {
+	most := max(use.Queues, use.Streams, use.Tiered)
+	if most > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It stores %.1f MiB of messages in queues, %.1f MiB in tiered streams, and %.1f MiB in other streams.",
+			float64(use.Queues)/(1<<20), float64(use.Tiered)/(1<<20), float64(use.Streams)/(1<<20)))
+	}
+	stuck := slices.IndexFunc(c.Health.Problems, func(p health.Problem) bool {
+		return len(p.Groups) > 0 && slices.Contains(stopsTiering, p.Kind)
+	})
+	switch {
+	case most == 0: // unknown, or other files fill the disk
+		f.Remedy = "Give the node more disk space, or find what fills it: queues, streams or other files."
+	case most == use.Queues:
+		f.Remedy = "Consume or purge messages, or give the node more disk space."
+	case most == use.Streams:
+		f.Remedy = "Give the node more disk space, or tier the streams. A shorter retention also frees space, but discards their oldest messages."
+	case stuck >= 0:
+		f.Remedy = "Tiering is stuck. Resolve the finding " + c.Health.Problems[stuck].Kind + ", or give the node more disk space."
+	default:
+		f.Remedy = "Wait for the uploads to the object store. If the streams' local bytes do not fall, " +
+			"lower their local-max-length-bytes or local-max-age, or give the node more disk space."
+	}
 }
 
 func (c *Cluster) tieredStreams(groups []uint64) (names []string) {

@@ -102,3 +102,33 @@ func TestLeftoverObjectsAreNotedWithoutChangingTheVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestTheRemedyForADiskAlarmFitsWhatHoldsTheSpace(t *testing.T) {
+	failing := []health.Problem{{Kind: health.StoreFailing, Groups: []uint64{4}}}
+	for _, tc := range []struct {
+		use      health.DiskUse
+		problems []health.Problem
+		want     string
+	}{
+		{health.DiskUse{}, nil, "find what fills it"},
+		{health.DiskUse{Queues: 9, Streams: 1, Tiered: 1}, failing, "Consume or purge"},
+		{health.DiskUse{Queues: 1, Streams: 9, Tiered: 1}, failing, "shorter retention also frees space, but discards"},
+		{health.DiskUse{Queues: 1, Streams: 1, Tiered: 9}, failing, "Resolve the finding object_store_failing"},
+		{health.DiskUse{Queues: 1, Streams: 1, Tiered: 9}, nil, "local-max-length-bytes"},
+	} {
+		f := Facts{Blocked: []Client{{Reason: "low on disk"}}, Cluster: Cluster{Health: *health.Assess(&health.Facts{Nodes: []health.NodeFacts{{
+			Name: "n1", Contact: health.Responded, Report: &health.Report{DiskAlarm: true, DiskUse: tc.use, ObjectStore: new(health.ObjectStore)},
+		}}})}}
+		for _, p := range tc.problems {
+			p.Node = "n1"
+			f.Cluster.Health.Problems = append(f.Cluster.Health.Problems, p)
+		}
+		var remedies string
+		for _, finding := range Diagnose(&f).Findings {
+			remedies += finding.Remedy + "\n"
+		}
+		if !strings.Contains(remedies, tc.want) || strings.Contains(remedies, "Consume") != (tc.use.Queues == 9) {
+			t.Errorf("with %+v, the remedies are:\n%s", tc.use, remedies)
+		}
+	}
+}

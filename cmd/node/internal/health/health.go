@@ -115,6 +115,9 @@ func (c *Checker) FullReport() model.Report {
 	r.Throttling, r.OutOfFiles, r.GoneAddresses = c.cfg.Throttling(), outOfFiles(), c.cfg.GoneAddresses()
 	r.FullHTTP, r.Reverts = c.cfg.Endpoints.FullHTTP(), c.cfg.Reverts.Events()
 	r.Orphans, r.ReplacedData, r.Outages = c.cfg.Orphans(), c.cfg.ReplacedData(), c.cfg.Outages()
+	if r.DiskAlarm {
+		r.DiskUse, _ = diskwatch.Survey(c.cfg.Host)
+	}
 	return r
 }
 

@@ -37,7 +37,7 @@ export function Stuck() {
         <h2 class="subheading">Right now</h2>
         <p>These lists cover the last 5 seconds. An entry is normal on a busy cluster, unless the report above has a finding for it.</p>`}
       <${Observation} title="Blocked publishers" count=${data.blocked.length}
-        why=${html`${short.map((n) => html`<${Node} name=${n.name} /> has a ${n.mem_alarm ? "memory" : "disk"} alarm. `)} A publisher is blocked while its queue's leader is on a node with a memory or disk alarm. To clear an alarm, consume or purge messages, or add memory or disk space. Flow control also slows publishers when a queue has no leader or its leader is overloaded. If the reason names a quota, raise that limit of the virtual host or user, or consume messages to free stored bytes.`}>
+        why=${html`${short.map((n) => html`<${Node} name=${n.name} /> has a ${n.mem_alarm ? "memory" : "disk"} alarm. `)} A publisher is blocked while its queue's leader is on a node with a memory or disk alarm. The finding for the alarm says how to clear it. Flow control also slows publishers when a queue has no leader or its leader is overloaded. If the reason names a quota, raise that limit of the virtual host or user, or consume messages to free stored bytes.`}>
         <${Table} rows=${data.blocked} columns=${[
           { name: "Connection", show: client }, { name: "User", key: "user" },
           { name: "Node", show: (c) => html`<${Node} name=${c.node} />` }, { name: "Reason", show: (c) => html`<${Badge} is="bad">${c.blocked_reason || (c.state === "flow" ? "flow control" : c.state)}<//>` },

@@ -1,0 +1,81 @@
+package diskwatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+// Within nearBytes of the disk limit, publishers could fill the disk in a second, so Tiering measures it at nearInterval.
+const nearBytes, nearInterval = 2 << 30, 50 * time.Millisecond
+
+// Tiering gives tiered streams disk space before publishers. Their messages can leave the disk only as a copy in a segment file. Publishers
+// therefore stop while that copy still fits above the disk limit, and the copy may go on below the limit.
+type Tiering struct {
+	Resources alarm.Resources
+	Limits    group.SegmentLimits
+	LogNeeds  int64 // see log.Log.Needs
+
+	short atomic.Bool
+}
+
+// Run raises the disk alarm, through Shortage, while tiered streams lack space above the disk limit. That includes a limit of 0.
+func (t *Tiering) Run(ctx context.Context, alarms *alarm.Alarms, host *group.Host) error {
+	defaults := queue.DefaultSegmentLimits()
+	size := cmp.Or(t.Limits.Bytes, defaults.Bytes)
+	least := min(cmp.Or(t.Limits.MinBytes, defaults.MinBytes), size)
+	for pause := time.Duration(0); wait.Sleep(ctx, pause); {
+		short := false
+		if alarms.CheckHeadroom(int64(2*size)) != nil {
+			use, inLog := Survey(host)
+			if inLog < least { // too little for a file, so nothing could end an alarm for it
+				inLog = 0
+			}
+			short = use.Tiered > 0 && alarms.CheckHeadroom(int64(min(inLog, 2*size))) != nil
+		}
+		if t.short.Swap(short) != short {
+			alarms.Measure()
+		}
+		if pause = time.Second; !short && alarms.CheckHeadroom(nearBytes) != nil {
+			pause = nearInterval
+		}
+	}
+	return nil
+}
+
+// CheckSpace fails if a segment file would not leave the log enough space for its next segment. It ignores a disk that cannot be measured.
+func (t *Tiering) CheckSpace(bytes int64) error {
+	needed := uint64(bytes + t.LogNeeds/4)
+	if free, err := t.Resources.DiskFree(); err == nil && free < needed {
+		return fmt.Errorf("free disk space is %d bytes, but the file needs %d; add disk space", free, needed)
+	}
+	return nil
+}
+
+// Survey sums the messages on this node's disk. It also returns the most bytes that one tiered stream has in the log.
+func Survey(host *group.Host) (use health.DiskUse, inLog uint64) {
+	add := func(q *queue.Queue) {
+		_, _, archived := q.Archived()
+		_, remote := q.Offloaded()
+		switch s := q.Settings(); {
+		case !s.Stream:
+			use.Queues += q.Bytes()
+		case !s.Local.Set():
+			use.Streams += q.Bytes() - remote
+		default:
+			use.Tiered, inLog = use.Tiered+q.Bytes()-remote, max(inLog, q.Bytes()-archived)
+		}
+	}
+	for _, g := range host.Groups() {
+		g.Locked(func(s *queue.State) { s.Each(add) })
+	}
+	return use, inLog
+}
