@@ -29,22 +29,18 @@ type Tiering struct {
 
 // Run raises the disk alarm, through Shortage, while tiered streams lack space above the disk limit. That includes a limit of 0.
 func (t *Tiering) Run(ctx context.Context, alarms *alarm.Alarms, host *group.Host) error {
-	defaults := queue.DefaultSegmentLimits()
-	size := cmp.Or(t.Limits.Bytes, defaults.Bytes)
-	least := min(cmp.Or(t.Limits.MinBytes, defaults.MinBytes), size)
-	for pause := time.Duration(0); wait.Sleep(ctx, pause); {
-		short := false
-		if alarms.CheckHeadroom(int64(2*size)) != nil {
-			use, inLog := Survey(host)
-			if inLog < least { // too little for a file, so nothing could end an alarm for it
-				inLog = 0
-			}
-			short = use.Tiered > 0 && alarms.CheckHeadroom(int64(min(inLog, 2*size))) != nil
+	var use health.DiskUse
+	var copies int64
+	for pause, surveyedAt := time.Duration(0), uint64(0); wait.Sleep(ctx, pause); {
+		if free, err := t.Resources.DiskFree(); err == nil && (free != surveyedAt || t.short.Load()) { // spares an idle node the survey
+			use, copies = Survey(host, t.Limits)
+			surveyedAt = free
 		}
+		short := use.Tiered > 0 && alarms.CheckHeadroom(copies) != nil
 		if t.short.Swap(short) != short {
 			alarms.Measure()
 		}
-		if pause = time.Second; !short && alarms.CheckHeadroom(nearBytes) != nil {
+		if pause = time.Second; !short && alarms.CheckHeadroom(copies+nearBytes) != nil {
 			pause = nearInterval
 		}
 	}
@@ -60,8 +56,11 @@ func (t *Tiering) CheckSpace(bytes int64) error {
 	return nil
 }
 
-// Survey sums the messages on this node's disk. It also returns the most bytes that one tiered stream has in the log.
-func Survey(host *group.Host) (use health.DiskUse, inLog uint64) {
+// Survey sums the messages on this node's disk. It also returns the space for the next two files of each tiered stream. The files of all
+// streams must fit at once, or each replica could fill its disk with different ones, of which none has a majority.
+func Survey(host *group.Host, limits group.SegmentLimits) (use health.DiskUse, copies int64) {
+	size := cmp.Or(limits.Bytes, queue.DefaultSegmentLimits().Bytes)
+	least := min(cmp.Or(limits.MinBytes, queue.DefaultSegmentLimits().MinBytes), size)
 	add := func(q *queue.Queue) {
 		_, _, archived := q.Archived()
 		_, remote := q.Offloaded()
@@ -71,11 +70,14 @@ func Survey(host *group.Host) (use health.DiskUse, inLog uint64) {
 		case !s.Local.Set():
 			use.Streams += q.Bytes() - remote
 		default:
-			use.Tiered, inLog = use.Tiered+q.Bytes()-remote, max(inLog, q.Bytes()-archived)
+			use.Tiered += q.Bytes() - remote
+			if inLog := q.Bytes() - archived; inLog >= least { // fewer bytes get no file, so nothing could end an alarm for them
+				copies += int64(min(inLog, 2*size))
+			}
 		}
 	}
 	for _, g := range host.Groups() {
 		g.Locked(func(s *queue.State) { s.Each(add) })
 	}
-	return use, inLog
+	return use, copies
 }

@@ -116,7 +116,7 @@ func (c *Checker) FullReport() model.Report {
 	r.FullHTTP, r.Reverts = c.cfg.Endpoints.FullHTTP(), c.cfg.Reverts.Events()
 	r.Orphans, r.ReplacedData, r.Outages = c.cfg.Orphans(), c.cfg.ReplacedData(), c.cfg.Outages()
 	if r.DiskAlarm {
-		r.DiskUse, _ = diskwatch.Survey(c.cfg.Host)
+		r.DiskUse, _ = diskwatch.Survey(c.cfg.Host, group.SegmentLimits{})
 	}
 	return r
 }
