@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/internal/origin"
 )
 
 const (
@@ -33,8 +34,10 @@ func (c *cursor) probe(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return err
-	case end.reported && (!end.isStream || (at.Stream != "" && at.Stream != end.origin.Stream)): // open handles these
+	case end.reported && !end.isStream: // open handles this
 		return nil
+	case end.reported && at.Stream != "" && at.Stream != end.origin.Stream:
+		return c.recognize(ctx, end.origin)
 	case end.reported && end.origin.Offset < at.Next:
 		return c.rewind(0)
 	case end.reported && at.rereads() && at.Appended != 0 && !c.filtered:
@@ -54,6 +57,26 @@ func (c *cursor) probe(ctx context.Context) error {
 	if last.Next == at.Next { // the position may lack these, because nothing is forwarded yet or the source has been upgraded
 		c.head.Digest, c.head.Properties, c.head.Appended, c.head.Protocol = last.Digest, last.Properties, last.Appended, c.protocol
 	}
+	return nil
+}
+
+// recognize adopts a stream's new identity if only its cluster ID has changed, as in a forced boot. Another cluster can have the same queue
+// ID, so the proof is the last forwarded message with its append time. Without that time, open reads the stream from its beginning.
+func (c *cursor) recognize(ctx context.Context, end origin.Origin) error {
+	at := c.head.position
+	if at.Appended == 0 || !origin.SameQueueID(at.Stream, end.Stream) {
+		return nil
+	}
+	if end.Offset < at.Next {
+		return c.rewind(0)
+	}
+	switch last, retained, err := c.readLast(ctx, true); {
+	case err != nil || !retained:
+		return err
+	case last.Appended == 0 || !at.matches(last):
+		return c.rewind(0)
+	}
+	c.head.Stream = end.Stream
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -23,6 +24,7 @@ type revertingSource struct {
 	hidden   string        // the letters that the shovel's filter leaves out
 	skew     time.Duration // how far the clock of the stream's writer is ahead
 	id       string        // the message ID of all messages
+	identity string        // "c.1" by default
 	letters  string
 	appended []time.Time
 	at       position // the shovel's checkpoint
@@ -58,7 +60,7 @@ func (s *revertingSource) subscribe(_ context.Context, start any, _ int, _ bool)
 	if s.silent {
 		return subscription{Source: stream, isStream: true}, nil
 	}
-	return newSubscription(stream, origin.Origin{Stream: "c.1", Offset: offset}.String(), true), nil
+	return newSubscription(stream, origin.Origin{Stream: cmp.Or(s.identity, "c.1"), Offset: offset}.String(), true), nil
 }
 
 // forward returns the messages of one attempt, and of the next one if the first has rewound.
@@ -114,6 +116,36 @@ func TestShovelSkipsNothingOfASourceThatHasGoneBack(t *testing.T) {
 			s.write(c.keep, c.added)
 			if got := s.forward(t); got != c.want || (s.reports == 0) != strings.HasPrefix(name, "intact") {
 				t.Errorf("%s: forwarded %q with %d reports, want %q", name, got, s.reports, c.want)
+			}
+		})
+	}
+}
+
+func TestANewClusterIDRepeatsOnlyAStreamThatDiffers(t *testing.T) {
+	for name, c := range map[string]struct {
+		identity    string
+		old         bool
+		keep        int
+		added, want string
+		reports     int
+	}{
+		"intact":               {"d.1", false, 3, "de", "de", 0},
+		"intact and idle":      {"d.1", false, 3, "", "", 0},
+		"shorter":              {"d.1", false, 2, "", "ab", 1},
+		"other messages":       {"d.1", false, 2, "xy", "abxy", 1},
+		"identical messages":   {"d.1", false, 0, "abcd", "abcd", 1},
+		"another queue":        {"d.11", false, 3, "d", "abcd", 0},
+		"without append times": {"d.1", true, 3, "d", "abcd", 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := revertingSource{old: c.old, at: position{Source: "s", State: atOffset}}
+			s.write(0, "abc")
+			s.forward(t)
+			time.Sleep(time.Second)
+			s.identity = c.identity
+			s.write(c.keep, c.added)
+			if got := s.forward(t); got != c.want || s.reports != c.reports || s.at.Stream != c.identity {
+				t.Errorf("%s: forwarded %q with %d reports, and is at %+v; want %q", name, got, s.reports, s.at, c.want)
 			}
 		})
 	}

@@ -77,6 +77,37 @@ func TestShovelRemembersItsSourceStreamOffset(t *testing.T) {
 	}
 }
 
+func TestShovelContinuesAfterAForcedBoot(t *testing.T) {
+	for name, source := range map[string]string{
+		"amqp091": `"src-queue":"src"`, "amqp10": `"src-protocol":"amqp10","src-address":"/queues/src"`, "local": `"src-protocol":"local","src-queue":"src"`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(t *testing.T, cluster *Cluster) {
+				c, survivor := shovelScript{cluster, t}, cluster.Machines[0]
+				c.appendToStream(1, 3)
+				c.set(source + `,"src-consumer-args":{"x-stream-offset":"first"},"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"dst"`)
+				c.awaitState("running", "")
+				c.wantQueue("dst", numbers(1, 3))
+				time.Sleep(5 * time.Second) // the shovel saves its offset
+				c.Machines[1].Crash()
+				c.Machines[2].Crash()
+				time.Sleep(30 * time.Second)
+				process := survivor.running()
+				process.exitExpected.Store(true)
+				if err := survivor.Node().StandAlone(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				<-process.ended
+				survivor.Start()
+				awaitReadiness(t, survivor)
+				time.Sleep(time.Minute)
+				c.appendToStream(4, 5)
+				c.wantQueue("dst", numbers(4, 5))
+			})
+		})
+	}
+}
+
 func TestStreamShovelWaitsForItsDestinationAndStopsAtItsMessageLimit(t *testing.T) {
 	directed(t, func(t *testing.T, cluster *Cluster) {
 		c := shovelScript{cluster, t}

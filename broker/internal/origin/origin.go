@@ -5,6 +5,7 @@
 package origin
 
 import (
+	"path"
 	"strconv"
 	"strings"
 )
@@ -34,6 +35,9 @@ func QueueOf(identity, cluster string) uint64 {
 	}
 	return queue
 }
+
+// SameQueueID reports whether two results of StreamIdentity differ at most in their cluster.
+func SameQueueID(a, b string) bool { return path.Ext(a) == path.Ext(b) }
 
 // String returns the encoded form.
 func (o Origin) String() string { return marker + strconv.FormatInt(o.Offset, 10) + ":" + o.Stream }
