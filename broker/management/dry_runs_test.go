@@ -3,6 +3,7 @@ package management
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/sandbox"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -84,6 +86,42 @@ func TestNoDryRunChangesAnything(t *testing.T) {
 	if passed < 50 {
 		t.Errorf("only %d dry runs have passed their handlers' checks, so the example requests are outdated", passed)
 	}
+}
+
+func TestRoutesWithoutTheFieldRefuseADryRunInTheBody(t *testing.T) {
+	w := newWorld(t)
+	_, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{
+		VHost: "/", Name: "q", Durable: true, Group: 1, Arguments: topology.Arguments{"x-queue-type": "stream"},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.steps([]step{{"PUT /api/exchanges/%2F/x {}", 201, ""}, {`PUT /api/users/u {"password":"old","tags":""}`, 201, ""}})
+	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "plain", Durable: true, Group: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	w.groups = []GroupPlan{{ID: 1}}
+	for _, e := range w.server.gate.Endpoints() {
+		if e.Method == http.MethodGet || e.Tag == api.Standby || e.Form != "" || e.Pattern == transfer.RestoreMessagesPath || strings.Contains(e.Body, "dry_run:") {
+			continue
+		}
+		for _, field := range []string{`"dry_run":true`, `"DryRun":"true"`} {
+			example := exampleRequest(&e)
+			body, _ := io.ReadAll(example.Body) // reads from a string
+			text := strings.Replace("{"+field+","+string(body[1:]), ",}", "}", 1)
+			rec := httptest.NewRecorder()
+			path := strings.Replace(example.URL.EscapedPath(), "/warren/dry-run", "", 1)
+			path = strings.Replace(path, "/q/messages/edit", "/plain/messages/edit", 1) // a stream cannot be edited
+			w.server.Operator().ServeHTTP(rec, httptest.NewRequest(e.Method, path, strings.NewReader(text)))
+			if rec.Code != http.StatusBadRequest || !strings.Contains(strings.ToLower(rec.Body.String()), `field \"dry`) {
+				t.Errorf("%s %s %s: %d %s", e.Method, e.Pattern, text, rec.Code, rec.Body)
+			}
+		}
+	}
+	w.steps([]step{
+		{`PUT /api/policies/%2F/p {"pattern":".","definition":{"max-length":1},"dry_run":true}`, 400, "/api/warren/dry-run/"},
+		{`PUT /api/policies/%2F/p {"pattern":".","definition":{"max-length":1},"dry_run":false}`, 201, ""},
+	})
 }
 
 func TestDryRunsNeedTheAccessOfTheirRequests(t *testing.T) {

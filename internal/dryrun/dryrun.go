@@ -7,6 +7,7 @@ package dryrun
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -68,4 +69,14 @@ func Unchecked(ctx context.Context, what string) {
 	if header, ok := ctx.Value(modeKey{}).(http.Header); ok && !slices.Contains(header.Values(UncheckedHeader), what) {
 		header.Add(UncheckedHeader, what)
 	}
+}
+
+// RefuseField fails if the fields of a JSON body ask for a dry run. Use it for a request that would be performed in spite of them.
+func RefuseField(fields map[string]any) error {
+	for name, value := range fields {
+		if value != false && value != nil && slices.Contains([]string{"dry_run", "dry-run", "dryrun"}, strings.ToLower(name)) {
+			return fmt.Errorf("unknown field %q, so nothing was changed; for a dry run, remove it and replace /api/ in the path with %s", name, prefixes[0].dry)
+		}
+	}
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // The top-level lists of a definitions file. A single-vhost import reads only vhostCategories.
@@ -84,6 +85,9 @@ func parseDefinitions(file []byte) (definitionsFile, error) {
 	f, reason := spec.ParseObject(text)
 	if reason != "" {
 		return definitionsFile{}, spec.InvalidError("failed_to_parse_json: a definitions file must contain one JSON object")
+	}
+	if err := dryrun.RefuseField(f); err != nil {
+		return definitionsFile{}, spec.InvalidError(err.Error())
 	}
 	d := definitionsFile{Object: f}
 	// Detect a rabbitmqctl export. Unlike an HTTP API export, it has no product name and includes limits in each vhost entry.

@@ -104,9 +104,10 @@ func LiftLimits(w http.ResponseWriter, r *http.Request) context.Context {
 
 // readBodyEarly buffers a small body before the wait for admission, because net/http notices a disconnect only after the body is read. A
 // read error can be ignored here: the body is an http.MaxBytesReader, which returns the same error to the handler.
-func readBodyEarly(r *http.Request) {
-	start, _ := io.ReadAll(io.LimitReader(r.Body, maxEarlyBody))
+func readBodyEarly(r *http.Request) (start []byte) {
+	start, _ = io.ReadAll(io.LimitReader(r.Body, maxEarlyBody))
 	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(start), r.Body))
+	return start
 }
 
 // CatchUp is a read barrier that takes at most CatchUpTime.

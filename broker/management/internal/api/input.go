@@ -15,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // harmlessParameters are accepted on every route, because some clients always send them. They cannot change which objects are affected.
@@ -110,7 +111,11 @@ var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "number
 func (x *Endpoint) checkBody(w http.ResponseWriter, r *http.Request) (_ *http.Request, reason string) {
 	hasDryRun := strings.Contains(x.Body, "dry_run:")
 	if !x.Selects && x.Method != del && !hasDryRun {
-		return r, ""
+		if r.Context().Value(restartKey{}) == nil || x.Method == get || x.Body != "" { // an upload, or a body that the function Body checks
+			return r, ""
+		}
+		f, _ := spec.ParseObject(readBodyEarly(r)) // the handler may never read the body
+		return r, refuseDryRun(r, f)
 	}
 	raw, err := io.ReadAll(r.Body) // ServeHTTP limits the body size
 	if err != nil {
@@ -134,7 +139,15 @@ func (x *Endpoint) checkBody(w http.ResponseWriter, r *http.Request) (_ *http.Re
 			return r.WithContext(markDryRun(r.Context(), w)), cmp.Or(x.checkFields(f), invalid)
 		}
 	}
-	return r, x.checkFields(f)
+	return r, cmp.Or(x.checkFields(f), refuseDryRun(r, f))
+}
+
+// refuseDryRun returns a reason if a body asks for a dry run, but the request would be performed.
+func refuseDryRun(r *http.Request, f spec.Object) (reason string) {
+	if err := dryrun.RefuseField(f); err != nil && !dryrun.Active(r.Context()) {
+		return err.Error()
+	}
+	return ""
 }
 
 func (x *Endpoint) checkFields(f spec.Object) (reason string) {
@@ -197,7 +210,7 @@ func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
 		return nil, &Error{Status: http.StatusBadRequest, Body: DetailedProblem{Problem{"bad_request", "not_json"}, err.Error()}}
 	}
 	f, reason := spec.ParseObject(raw)
-	if reason != "" {
+	if reason = cmp.Or(reason, refuseDryRun(r, f)); reason != "" {
 		return nil, BadRequest(reason)
 	}
 	warnOfTypos(r, f)
