@@ -267,5 +267,5 @@ func statusOf(have leader.RestoreStatus, backup uint64, want Queue) Status {
 	case want.NextSeq != 0 && have.NextSeq > 1:
 		return Status{State: Occupied, Reason: "has already used offsets"}
 	}
-	return Status{State: Empty}
+	return Status{State: Empty, Used: have.NextSeq > 1 || have.Backup != 0}
 }

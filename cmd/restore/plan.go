@@ -86,7 +86,7 @@ func makePlan(opts Options, saved export, queues []restore.Queue, c cluster) pla
 
 func (p *planner) addQueue(q restore.Queue) {
 	switch status := p.cluster.queues[q.Name]; {
-	case status.State == restore.Missing || status.State == restore.Empty:
+	case status.State == restore.Missing || (status.State == restore.Empty && !(status.Used && p.opts.Overwrite)):
 	case p.opts.Overwrite:
 		p.delete(q.Name)
 	case status.State == restore.Complete:
