@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
 	pb "github.com/warrenmq/warren/proto"
@@ -48,7 +49,7 @@ func (h *Host) inspectClosed(id uint64) (c peer.ClosedReplica, err error) {
 	if kept, err := h.awaitsRemoval(id); !corrupt && (!kept || err != nil) {
 		has, errData := h.HasData(id)
 		if has {
-			c.LastIndex = math.MaxUint64
+			c.LastIndex = storedEnd(h, id)
 		}
 		return c, errors.Join(err, errData)
 	}
@@ -61,6 +62,15 @@ func (h *Host) inspectClosed(id uint64) (c peer.ClosedReplica, err error) {
 	}
 	c.Corrupt = corrupt
 	return c, err
+}
+
+// storedEnd returns the last index of a closed replica that has data, or math.MaxUint64 if that index is unknown.
+func storedEnd(h *Host, id uint64) uint64 {
+	entries, errEntries := h.entries(id)
+	if snapshots, err := h.cfg.Snapshots(id); err == nil && errEntries == nil {
+		return storedlog.End(entries, snapshots)
+	}
+	return math.MaxUint64
 }
 
 // awaitsRemoval reports whether a replica is closed because it is not assigned to this node, and no leader has allowed it to delete its data.
@@ -83,7 +93,7 @@ func (h *Host) readablePart(id uint64) (c peer.ClosedReplica, err error) {
 	if err := errors.Join(errEntries, errSnapshots); err != nil {
 		return c, err
 	}
-	snapshot, first, last, err := replayRange(entries, snapshots)
+	snapshot, first, last, err := storedlog.Range(entries, snapshots)
 	if err != nil {
 		return c, err
 	}

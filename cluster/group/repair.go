@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/dataloss"
+	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -319,7 +320,7 @@ var errAwaitsCopy = errors.New("a corrupt log entry must be repaired first")
 // forced recovery ("forced"), prepareReplay truncates the log at the first entry that it cannot repair.
 func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotStore, forced bool) error {
 	g := r.group
-	snapshot, first, last, err := replayRange(g.entries, snapshots)
+	snapshot, first, last, err := storedlog.Range(g.entries, snapshots)
 	if err != nil {
 		return wrapCorruption(err)
 	}
@@ -348,17 +349,6 @@ func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotSto
 		}
 	}
 	return nil
-}
-
-// replayRange returns the newest snapshot (or the zero value), and the range of log indexes from that snapshot onward.
-func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.SnapshotMeta, first, last uint64, err error) {
-	taken, errList := snapshots.List()
-	if len(taken) > 0 {
-		snapshot = *taken[0]
-	}
-	first, errFirst := entries.FirstIndex()
-	last, errLast := entries.LastIndex()
-	return snapshot, max(first, snapshot.Index, 1), last, errors.Join(errList, errFirst, errLast)
 }
 
 // prepareEntry makes a corrupt entry available for replay. Skipping the entry would shift the sequence numbers of later messages, so later

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/internal/termguard"
 	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
 	"github.com/warrenmq/warren/cluster/meta/internal/transport"
@@ -72,25 +73,12 @@ func (rn *raftNode) openRaft() (*raft.Raft, error) {
 		select {
 		case err = <-rn.refused: // prefer the FSM's error, because Raft reports only that it could not load a snapshot
 		default:
-			err = errors.Join(err, unreadable(st.Snapshots))
+			err = errors.Join(err, storedlog.Unreadable(st.Snapshots))
 		}
 		return nil, fmt.Errorf("open the meta group: %w", err)
 	}
 	rn.transport.Attach(r, st.Log)
 	return r, nil
-}
-
-// unreadable returns the errors from opening each snapshot.
-func unreadable(s raft.SnapshotStore) error {
-	taken, err := s.List()
-	for _, t := range taken {
-		_, content, one := s.Open(t.ID)
-		if one == nil {
-			content.Close()
-		}
-		err = errors.Join(err, one)
-	}
-	return err
 }
 
 // firstConfiguration writes the group's first entry if it is missing, and is safe to repeat after a crash. It replaces

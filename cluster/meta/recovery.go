@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
@@ -365,7 +366,18 @@ var ErrNotAlone = errors.New("force recovery is not needed because a majority of
 const leaderlessWait = 5 * time.Second
 
 // StandAlone turns this node into a single-node cluster at its next start. Data stored only on the other nodes is lost.
-func (m *membership) StandAlone(ctx context.Context) error {
+func (m *membership) StandAlone(ctx context.Context) error { return m.StandAloneIf(ctx, nil) }
+
+// StoredState is the state with which a node would continue alone. It includes the entries that the node has not applied yet, which after a
+// restart without a majority are all entries since its last snapshot.
+type StoredState struct {
+	Definitions          *topology.Topology
+	Groups               []GroupInfo
+	Level, RetainedGroup uint64
+}
+
+// StandAloneIf is like StandAlone, but first passes approve the stored state, or the error from reading it. If approve fails, nothing changes.
+func (m *membership) StandAloneIf(ctx context.Context, approve func(StoredState, error) error) error {
 	for began := time.Now(); time.Since(began) < leaderlessWait; wait.Sleep(ctx, pollInterval) {
 		voters, living := m.Status().Voters, m.cfg.living()
 		seen := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !living[id] })
@@ -381,13 +393,33 @@ func (m *membership) StandAlone(ctx context.Context) error {
 	if !slices.Contains(slices.Concat(s.Voters, s.NonVoters), m.cfg.Self.ID) {
 		return fmt.Errorf("this node has not joined its cluster: %w", ErrNotFound)
 	}
+	if approve != nil {
+		if err := approve(storedState(m.cfg.Stores)); err != nil {
+			return err
+		}
+	}
 	return m.bootstrap.beginStandalone(newClusterID())
+}
+
+func storedState(st Stores) (StoredState, error) {
+	s := newState()
+	restore := func(b []byte) (err error) { s, err = restoreState(b, level.Known); return err }
+	if err := storedlog.Replay(st.Log, st.Snapshots, restore, func(l *raft.Log) (err error) {
+		var e pb.MetaEntry
+		if err = decode(l.Data, &e); err == nil {
+			s.applyLog(l, &e, nil)
+		}
+		return cmp.Or(err, s.unsupported)
+	}); err != nil {
+		return StoredState{}, err
+	}
+	return StoredState{s.topology, s.groupsWithReplicas(), s.level, s.mqtt.RetainedGroup()}, nil
 }
 
 // onlyVoter makes this node the only member of the group.
 func (rn *raftNode) onlyVoter(self raft.ServerID) error {
 	st := rn.cfg.Stores
-	last, err := lastToKeep(st)
+	last, err := storedlog.LastToKeep(st.Log, st.Snapshots)
 	if err != nil {
 		return err
 	}
@@ -399,29 +431,6 @@ func (rn *raftNode) onlyVoter(self raft.ServerID) error {
 		"including all retained MQTT messages if this node has no replica of their queue group")
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self, Address: raft.ServerAddress(self)}}}
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
-}
-
-// lastToKeep deletes stale entries and returns the last index of the log or of the newest snapshot. An entry is stale if it follows the
-// snapshot but has an earlier term. Normally a new leader overwrites such entries, but this node is about to become the only voter and
-// would commit them.
-func lastToKeep(st Stores) (uint64, error) {
-	last, err := st.Log.LastIndex()
-	if err != nil {
-		return 0, err
-	}
-	taken, err := st.Snapshots.List()
-	if err != nil || len(taken) == 0 {
-		return last, err
-	}
-	newest := taken[0]
-	if last <= newest.Index {
-		return newest.Index, nil
-	}
-	var next raft.Log
-	if err := st.Log.GetLog(newest.Index+1, &next); err != nil || next.Term >= newest.Term {
-		return last, err
-	}
-	return newest.Index, st.Log.DeleteRange(next.Index, last)
 }
 
 // standAlone records the forced recovery in the log.

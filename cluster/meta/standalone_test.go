@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -27,6 +28,16 @@ func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 			t.Errorf("forced recovery of a node that never joined: %v", err)
 		}
 		foreign.stop()
+		refused := errors.New("refused")
+		err := left.running().StandAloneIf(t.Context(), func(s StoredState, err error) error {
+			if err != nil || s.Definitions.Queue("/", "q") == nil {
+				t.Errorf("the stored state lacks a queue that the node has not applied since its restart: %v", err)
+			}
+			return refused
+		})
+		if !errors.Is(err, refused) || left.running().bootstrapper.bootstrap.standalonePending() {
+			t.Errorf("a refused recovery has begun: %v", err)
+		}
 		must(t, left.running().StandAlone(t.Context()))
 		left.stop()
 		left.start()
@@ -50,7 +61,7 @@ func TestStandaloneRecoveryDropsEntriesReplacedByASnapshot(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			st := Stores{Log: tenEntries(t), Snapshots: listed{list: []*raft.SnapshotMeta{&c.snapshot}}}
-			if keep, err := lastToKeep(st); err != nil || keep != c.keep {
+			if keep, err := storedlog.LastToKeep(st.Log, st.Snapshots); err != nil || keep != c.keep {
 				t.Errorf("the log continues after entry %d, %v; want %d", keep, err, c.keep)
 			}
 			if last, err := st.Log.LastIndex(); err != nil || last != c.last {

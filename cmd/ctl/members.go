@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -29,13 +30,19 @@ func memberCommands() []*command {
 			defaultTimeout: removalTimeout, short: "Removes a stopped node from the cluster and re-creates its replicas on other nodes",
 			long: "The command returns when the new replicas are up to date, or when no node is available to hold them. " +
 				"If it times out (exit code 75), the node has been removed, and `warrenctl remove_node` with the same name keeps waiting.\n\n" +
-				"With --replaced, the node stays a member. The command removes only its earlier data directories, returns at once, and is safe to repeat.",
+				"With --replaced, the node stays a member. The command removes only its earlier data directories, returns at once, and is safe to repeat.\n\n" +
+				"With --force or --dry-run, it first lists the queues of which the node may hold the last copy.",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&force, "force", false, "remove the node even if it appears to be running or holds the only replica of some queues")
 				f.BoolVar(&replaced, "replaced", false, "remove only the earlier data directories of a node that has started on another one")
 				f.BoolVar(&offline, "offline", false, "ignored; the target node must be running, because removing a node requires a majority")
 			},
 			run: func(c *call, args []string) error {
+				if force || c.dryRun {
+					for _, text := range discard.Node(c.ctx, c.node.Client, args[0], replaced) {
+						c.out.warn(text)
+					}
+				}
 				if replaced {
 					return forgetReplaced(c, args[0], force)
 				}
@@ -88,7 +95,7 @@ func forgetNode(c *call, name string, force bool) error {
 			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster.", precise: "Node '" + name + "' is not in the cluster."}
 		case http.StatusPreconditionFailed:
 			err = &failure{code: exitSoftware, text: r.Reason, remedy: "only if the node can never start again, use --force. " +
-				"Messages that only this node has are then lost, and the queue groups may need recover_queues."}
+				"Messages that only this node has are then lost, and the queue groups may need recover_queues. --dry-run lists the queues."}
 		case http.StatusServiceUnavailable:
 			err = &failure{code: exitUnavailable, text: r.Reason}
 		}

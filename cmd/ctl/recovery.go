@@ -1,81 +1,16 @@
 package ctl
 
 import (
-	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 )
-
-// recoveryPlan describes a queue group that has lost the majority of its replicas.
-type recoveryPlan struct {
-	Group   uint64
-	Queues  int
-	Missing []string
-	Source  string `json:"heir"` // the surviving replica to recover from; "heir" is deprecated, but every server version sends it
-
-	Corrupt           []string
-	UnreadableEntries uint64   `json:"unreadable_entries"`
-	EmptiedQueues     []string `json:"emptied_queues"`
-	StoresRetained    bool     `json:"stores_retained_messages"`
-	LostSegments      uint64   `json:"lost_segments"`
-	LostMessages      uint64   `json:"lost_segment_messages"`
-}
-
-// erases describes the data that a forced recovery destroys.
-func (p recoveryPlan) erases() string {
-	text := fmt.Sprintf("forced recovery of queue group %d erases ", p.Group)
-	others := slices.DeleteFunc(slices.Clone(p.Missing), func(node string) bool { return node == p.Source && slices.Contains(p.Corrupt, node) })
-	var parts []string
-	switch {
-	case p.Source == "":
-		all := p.allMessages() + ", because no usable replica is running"
-		if len(p.EmptiedQueues) > 0 {
-			all += " (including " + strings.Join(p.EmptiedQueues, ", ") + ")"
-		}
-		parts = append(parts, all)
-	case len(others) > 0:
-		parts = append(parts, "the messages that are stored only on "+strings.Join(others, ", "))
-	}
-	if p.UnreadableEntries > 0 {
-		parts = append(parts, fmt.Sprintf("the publishes and acknowledgements in the last %d log entries on %s", p.UnreadableEntries, p.Source))
-	}
-	text += cmp.Or(strings.Join(parts, ", and "), "only the messages that cannot be read") + "."
-	if p.LostSegments > 0 {
-		text += fmt.Sprintf(" Consumers will wait for up to %d stream messages in %d segment files of which no running node has an intact copy, "+
-			"until you put the files back or run give_up_stream_messages.", p.LostMessages, p.LostSegments)
-	}
-	if p.StoresRetained && p.Source != "" {
-		text += " This group stores all retained MQTT messages, so recent changes to them can be lost too."
-	}
-	if len(p.Corrupt) > 0 {
-		text += " The corrupt data on " + strings.Join(p.Corrupt, ", ") + " may contain intact messages. To keep it, copy the data directory before you use --force."
-	}
-	return text
-}
-
-// allMessages describes everything that the group stores.
-func (p recoveryPlan) allMessages() string {
-	const retained = "ALL retained MQTT messages of the cluster"
-	queued := fmt.Sprintf("ALL messages of its %d queues", p.Queues)
-	if p.Queues == 1 {
-		queued = "ALL messages of its queue"
-	}
-	switch {
-	case !p.StoresRetained && p.Queues == 0:
-		return "ALL messages of its orphaned queues, if it has any"
-	case !p.StoresRetained:
-		return queued
-	case p.Queues == 0:
-		return retained
-	}
-	return retained + " and " + queued
-}
 
 const standaloneRetainedWarning = "One queue group stores all retained MQTT messages. If this node has no replica of that group, ALL retained messages are lost."
 
@@ -107,34 +42,48 @@ func recoveryCommands() []*command {
 			return c.finished(err, "Queue '%s' in vhost '%s' now has the messages of the orphaned queue %s.", args[1], c.vhost, args[0])
 		},
 	}, {
-		use: "force_standalone_khepri_boot", section: clustering, tools: inCtl,
+		use: "force_standalone_khepri_boot [--force]", section: clustering, tools: inCtl,
 		short: "Turns the node into a single-node cluster after a majority of nodes is permanently lost",
-		long: "A cluster that has lost its majority cannot accept changes. " +
-			"Run this command on the surviving node with the most recent data, and on no other node. The node exits. When you start it again, " +
-			"it forms a single-node cluster with the definitions and messages that it has. " +
-			"Data stored only on other nodes is lost.\n\n" + standaloneRetainedWarning +
+		long: "A cluster that has lost its majority cannot accept changes. Start every surviving node, and run this command on one of them. " +
+			"The node exits. When you start it again, it forms a single-node cluster with the definitions and messages that it has.\n\n" +
+			"The command lists each queue that has no replica on this node, or later messages on a running node, with the nodes that hold it. " +
+			"It then needs --force. The same applies to the retained MQTT messages. " + rescueHelp +
 			"\n\nThe new cluster rejects the other nodes until you move their data directories aside, which may hold the only copy of messages. " +
 			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
-		run: func(c *call, _ []string) error {
-			name, err := c.announce("Converting node %s to a single-node cluster ...")
-			if err != nil {
-				return err
-			}
-			err = c.node.Post(c.ctx, "/standalone", nil, nil)
-			if refusedWith(err, http.StatusConflict) != nil {
-				return &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. " +
-					"Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
-			}
-			if err != nil {
-				return err
-			}
-			c.out.warn(standaloneRetainedWarning)
-			if c.dryRun {
-				return c.wouldDo("stop node "+name+" and convert it to a single-node cluster", nil)
-			}
-			return c.out.result("Node %s is stopping. Start it again to run it as a single-node cluster.", name)
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&force, "force", false, "continue without the listed messages, which only other nodes have")
 		},
+		run: func(c *call, _ []string) error { return standAlone(c, force) },
 	}}
+}
+
+const rescueHelp = "To keep the messages that a running NODE has, stop all clients. Run force_standalone_khepri_boot --force on NODE, start it again, " +
+	"run backup NODE.backup there, and stop it. Then run this command with --force, start this node again, and run the listed restore commands. " +
+	"If NODE has shovels, federation links or tiered streams, first take the precautions in docs/operate/recovery.md."
+
+func standAlone(c *call, force bool) error {
+	name, err := c.announce("Converting node %s to a single-node cluster ...")
+	if err != nil {
+		return err
+	}
+	var losses []string
+	err = c.node.Post(c.ctx, fmt.Sprint("/standalone?force=", force), nil, &losses)
+	if r := refusedWith(err, http.StatusPreconditionFailed); r != nil && json.Unmarshal(r.Body, &losses) == nil {
+		err = &failure{code: exitUnavailable, text: "Nothing was changed, because node " + name + " lacks the data that is listed above. " +
+			"Start the nodes that are down if you can. To give the data up, use --force.\n" + rescueHelp}
+	} else if refusedWith(err, http.StatusConflict) != nil {
+		err = &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. " +
+			"Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
+	} else if err == nil && losses == nil { // an older release lists nothing
+		losses = []string{standaloneRetainedWarning}
+	}
+	for _, loss := range losses {
+		c.out.warn(loss)
+	}
+	if err == nil && c.dryRun {
+		return c.wouldDo("stop node "+name+" and convert it to a single-node cluster", row{"losses": losses})
+	}
+	return c.finished(err, "Node %s is stopping. Start it again to run it as a single-node cluster.", name)
 }
 
 func recoverQueues(c *call, force bool) error {
@@ -144,16 +93,22 @@ func recoverQueues(c *call, force bool) error {
 		c.out.banner("Listing queues that have lost the majority of their replicas ...")
 	}
 	path := control.Path("warren", "recovery")
-	var lost []recoveryPlan
+	var lost []discard.Plan
 	if err := c.node.Get(c.ctx, path, &lost); err != nil {
 		return err
 	}
+	if force && len(lost) == 0 {
+		c.out.note("No queue group has lost its majority. Nothing was changed.")
+	}
 	rows := make([]row, len(lost))
 	for i, g := range lost {
-		c.out.warn(g.erases())
+		c.out.warn(g.Erases())
 		if force {
 			if err := c.node.Post(c.ctx, path+"/"+fmt.Sprint(g.Group), nil, &g); err != nil {
 				return err
+			}
+			if !c.dryRun {
+				c.out.note("%s", g.Outcome())
 			}
 		}
 		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "recovery_source": g.Source, "goes_on_with": g.Source}

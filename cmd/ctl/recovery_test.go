@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -36,5 +37,52 @@ func TestRecoveryWarningsNameRetainedMessages(t *testing.T) {
 	r := run(t, (&fake{answers: map[string]string{"POST /standalone": ""}}).serve(t), "force_standalone_khepri_boot")
 	if r.code != 0 || !strings.Contains(r.err, standaloneRetainedWarning) {
 		t.Errorf("force_standalone_khepri_boot: exit code %d, %q", r.code, r.err)
+	}
+}
+
+func TestForcedRecoverySaysWhatItDid(t *testing.T) {
+	for plan, want := range map[string]string{
+		`{"group":7,"heir":"n1"}`: "Queue group 7 continues from its replica on n1.",
+		`{"group":7,"heir":""}`:   "Queue group 7 continues empty",
+		"":                        "Nothing was changed.",
+	} {
+		dir := (&fake{answers: map[string]string{"GET /api/warren/recovery": "[" + plan + "]", "POST /api/warren/recovery/7": plan}}).serve(t)
+		if r := run(t, dir, "recover_queues", "--force"); r.code != 0 || !strings.Contains(r.err, want) {
+			t.Errorf("%s: exit code %d, %q, want %q", plan, r.code, r.err, want)
+		}
+		if r := run(t, dir, "recover_queues", "--force", "--dry-run"); r.code != 0 || strings.Contains(r.err, "continues") {
+			t.Errorf("%s: the dry run has exit code %d, %q", plan, r.code, r.err)
+		}
+	}
+}
+
+func TestForgettingANodeNamesItsLastCopies(t *testing.T) {
+	const intact = `"alive":true,"voter":true`
+	answers := map[string]string{
+		"GET /api/warren/groups": `[{"id":1,"replicas":[{"node":"n2"}]},
+			{"id":2,"replicas":[{"node":"n2"},{"node":"n1",` + intact + `},{"node":"n3",` + intact + `}]},
+			{"id":3,"replicas":[{"node":"n2"},{"node":"n1",` + intact + `,"missing_segments":1},{"node":"n3",` + intact + `,"missing_segments":1}]},
+			{"id":4,"replicas":[{"node":"n2",` + intact + `}]},
+			{"id":5,"replicas":[{"node":"n2"},{"node":"n1",` + intact + `},{"node":"n3",` + intact + `,"damaged":true}]},
+			{"id":6,"replicas":[{"node":"n3"}]}]`,
+		"GET /api/queues": `[{"vhost":"/","name":"solo","group":1},{"vhost":"/","name":"safe","group":2},{"vhost":"/","name":"log","group":3},
+			{"vhost":"/","name":"new","group":4},{"vhost":"/","name":"corrupt","group":5},{"vhost":"/","name":"elsewhere","group":6}]`,
+	}
+	listed := regexp.MustCompile(`Queues: '(\w+)' in vhost '/'. Other running replicas: (.*)\.`)
+	for args, want := range map[string]string{
+		"--replaced --force --dry-run": "solo: none; log: n1, n3; corrupt: n1; ",
+		"--replaced --force":           "solo: none; log: n1, n3; corrupt: n1; ",
+		"--dry-run":                    "solo: none; log: n1, n3; new: none; corrupt: n1; ",
+	} {
+		r, got := run(t, (&fake{answers: answers}).serve(t), strings.Fields("forget_cluster_node n2 "+args)...), ""
+		for _, m := range listed.FindAllStringSubmatch(r.err, -1) {
+			got += m[1] + ": " + m[2] + "; "
+		}
+		if r.code != 0 || got != want {
+			t.Errorf("%s: exit code %d, %q, want %q", args, r.code, r.err, want)
+		}
+	}
+	if r := run(t, new(fake).serve(t), "forget_cluster_node", "n2", "--replaced", "--force"); r.code != 0 || !strings.Contains(r.err, "cannot list the messages") {
+		t.Errorf("without the lists: exit code %d, %q", r.code, r.err)
 	}
 }

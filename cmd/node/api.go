@@ -10,8 +10,9 @@ import (
 )
 
 // StandAlone reconfigures this node as a single-node cluster (see meta.StandAlone) and then stops the node.
+// Like force_standalone_khepri_boot --force, it gives up the messages that only other nodes have.
 func (n *Node) StandAlone(ctx context.Context) error {
-	err := n.forceRecovery(ctx)
+	err := n.forceRecovery(ctx, func([]string) error { return nil })
 	if err == nil {
 		n.halt()
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/rejoin"
+	"github.com/warrenmq/warren/cmd/node/internal/standalone"
 	"github.com/warrenmq/warren/internal/revert"
 )
 
@@ -51,9 +52,12 @@ func (b *builder) startsEmpty() bool {
 	return b.dir != nil && b.dir.Plan() == datadir.Plan{} && b.view.ClusterID() == "" && !b.cluster.Meta.Status().Lost
 }
 
-// forceRecovery makes this node the only member of its cluster.
-func (n *Node) forceRecovery(ctx context.Context) error {
-	if err := n.cluster.Meta.StandAlone(ctx); err != nil {
+// forceRecovery makes this node the only member of its cluster, if approve accepts the losses.
+func (n *Node) forceRecovery(ctx context.Context, approve func(losses []string) error) error {
+	if err := n.cluster.Meta.StandAloneIf(ctx, func(state meta.StoredState, unreadable error) error {
+		survey := standalone.Survey{Self: n.cluster.Self.Node, Running: n.view.Running(), Open: n.cluster.Transports.Replica, Closed: n.cluster.Host.ClosedReplica}
+		return approve(survey.Losses(ctx, state, unreadable))
+	}); err != nil {
 		return err
 	}
 	n.rejoiner.Recovered()

@@ -81,6 +81,7 @@ func TestOnlyAnOperatorGivesUpTheOnlyCopy(t *testing.T) {
 	take(ctx, t, openChannel(t, n1), "solo", messages)
 
 	restart(unmount)
+	w.insist(ctx, t, n1, "Queues: 'solo' in vhost '/'. Other running replicas: none", "forget_cluster_node", "--replaced", "--force", "--dry-run", n3.Name)
 	w.followRunbook(ctx, t, n1, runbookCommands(t, "lost-disk.md", "TestOnlyAnOperatorGivesUpTheOnlyCopy"))
 	must(t, w.AwaitSettled(ctx))
 	restart(mount)
@@ -184,7 +185,7 @@ func TestAnUnreportedOrphanIsRecoveredFromAReplacedDirectory(t *testing.T) {
 			must(t, err)
 			must(t, errors.Join(os.RemoveAll(n.Dir), os.CopyFS(n.Dir, os.DirFS(kept[0]))))
 			must(t, n.Start())
-			rescue.insist(ctx, t, n, "Start it again", "force_standalone_khepri_boot")
+			rescue.insist(ctx, t, n, "Start it again", "force_standalone_khepri_boot", "--force")
 			<-n.Exited()
 			must(t, rescue.Start(ctx))
 			report := rescue.awaitDoctor(ctx, t, n, "orphaned_queue", true)

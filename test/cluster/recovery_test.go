@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -71,6 +72,71 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	take(ctx, t, openChannel(t, w.Nodes[1]), "usual", messages+1)
+}
+
+// Three of five nodes are lost. The operator chooses a survivor that lacks a queue and a stream of the other one, and follows the advice.
+// After a restart, the survivors have applied no definitions and opened no replica.
+func TestAForcedBootKeepsTheMessagesOfAnotherSurvivor(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {
+			t.Parallel()
+			const messages = 5
+			ctx := guarded(t)
+			w := RunForTest(ctx, t, Options{Size: 5})
+			chosen, other, lost := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+			for _, q := range []struct {
+				name, kind string
+				on         *Node
+			}{{"own", "quorum", chosen}, {"other's", "quorum", other}, {"log", "stream", other}, {"gone", "quorum", lost}} {
+				ch, size := openChannel(t, q.on), map[string]string{"quorum": "x-quorum-initial-group-size", "stream": "x-initial-cluster-size"}[q.kind]
+				must(t, ch.Confirm(false))
+				_, err := ch.QueueDeclare(q.name, true, false, false, false, amqp.Table{"x-queue-type": q.kind, size: 1, "x-queue-leader-locator": "client-local"})
+				must(t, err)
+				publish(ctx, t, ch, q.name, messages)
+				_, err = w.QueueLeader(ctx, q.name) // waits until every node knows the queue
+				must(t, err)
+			}
+			if restart {
+				must(t, errors.Join(w.Kill(), chosen.Start(), other.Start()))
+			} else {
+				must(t, errors.Join(lost.Kill(), w.Nodes[3].Kill(), w.Nodes[4].Kill()))
+			}
+			boot := func(flags ...string) (string, error) {
+				args := append([]string{"ctl", "--data", chosen.Dir, "force_standalone_khepri_boot"}, flags...)
+				out, err := exec.CommandContext(ctx, w.binary, args...).CombinedOutput()
+				return string(out), err
+			}
+			w.insist(ctx, t, chosen, "'other's' in vhost '/'. Replicas: "+other.Name+" (running)", "force_standalone_khepri_boot", "--force", "--dry-run")
+			advice, err := boot()
+			if err == nil || strings.Contains(advice, "'own'") || !strings.Contains(advice, "'gone' in vhost '/'. Replicas: "+lost.Name+" (down).\n") {
+				t.Fatalf("without --force: %v, %s", err, advice)
+			}
+
+			cd := "cd " + t.TempDir() + "\n"
+			rescue := runbookCommands(t, "recovery.md", "TestAForcedBootKeepsTheMessagesOfAnotherSurvivor")
+			w.insist(ctx, t, other, "Would stop", "force_standalone_khepri_boot", "--force", "--dry-run") // it has noticed the loss too
+			w.followRunbook(ctx, t, other, cd+strings.ReplaceAll(rescue, "n4", other.Name))
+			w.insist(ctx, t, chosen, "Start it again", "force_standalone_khepri_boot", "--force")
+			<-chosen.Exited()
+			must(t, chosen.Start())
+			must(t, chosen.AwaitReady(ctx))
+			for _, command := range regexp.MustCompile(`warrenctl restore .*`).FindAllString(advice, -1) {
+				w.followRunbook(ctx, t, chosen, cd+command)
+			}
+			ch := openChannel(t, chosen)
+			take(ctx, t, ch, "own", messages)
+			take(ctx, t, ch, "other's", messages)
+			must(t, ch.Qos(messages, 0, false))
+			stream, err := ch.ConsumeWithContext(ctx, "log", "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
+			must(t, err)
+			for got := range messages {
+				if _, ok := <-stream; !ok {
+					t.Fatalf("the stream has %d of %d messages", got, messages)
+				}
+			}
+		})
+	}
 }
 
 // If the definitions are corrupt on a majority of nodes, restarting does not help. Copying the definitions from the intact node must

@@ -12,6 +12,7 @@ import (
 	"net/http/pprof"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,7 +41,7 @@ type Config struct {
 	Replication  *operator.Replication
 	Health       *health.Checker
 	Resetter     *reset.Resetter
-	StandAlone   func(context.Context) error
+	StandAlone   func(ctx context.Context, approve func(losses []string) error) error
 	Reload       func() (control.Reload, error) // rereads the configuration
 	ReloadError  string                         // see control.Self
 	WaitToStop   func() (clusterStops bool)
@@ -150,16 +151,7 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 			s.cfg.Logger.Debug("cannot send the response to an admin command", "error", err)
 		}
 	})
-	mux.HandleFunc("POST /standalone", func(w http.ResponseWriter, _ *http.Request) {
-		s.cfg.Logger.Info("audit", "who", "local", "what", "node.standalone")
-		ctx, cancel := context.WithTimeout(context.Background(), standAloneTimeout)
-		defer cancel()
-		if err := s.cfg.StandAlone(ctx); err != nil {
-			respond(w, err)
-			return
-		}
-		s.end(w)
-	})
+	mux.HandleFunc("POST /standalone", s.standAlone)
 	mux.HandleFunc("POST /reset", s.resetHandler(func(ctx context.Context, o control.ResetRequest) (string, error) {
 		s.cfg.Logger.Info("audit", "who", "local", "what", "node.reset", "force", o.Force)
 		return s.cfg.Resetter.Reset(ctx, o.Force)
@@ -168,6 +160,39 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 		s.cfg.Logger.Info("audit", "who", "local", "what", "node.join", "other", o.Other)
 		return s.cfg.Resetter.Join(ctx, o.Other)
 	}))
+}
+
+var errOnlyChecked = errors.New("the request was only checked")
+
+// standAlone responds with the losses of a forced boot, as a JSON array. It refuses any loss without force, with the same array as its body.
+func (s *Server) standAlone(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(context.Background(), standAloneTimeout)
+	defer cancel()
+	force, status, losses := r.URL.Query().Get("force") == "true", http.StatusOK, []string{}
+	err := s.cfg.StandAlone(ctx, func(found []string) error {
+		if losses = append(losses, found...); len(losses) > 0 && !force {
+			status = http.StatusPreconditionFailed
+		}
+		if status != http.StatusOK || dryrun.Active(r.Context()) {
+			return errOnlyChecked
+		}
+		s.cfg.Logger.Info("audit", "who", "local", "what", "node.standalone", "force", force, "losses", len(losses))
+		return nil
+	})
+	if err != nil && !errors.Is(err, errOnlyChecked) {
+		respond(w, err)
+		return
+	}
+	body, _ := json.Marshal(losses)                           // cannot fail for strings
+	w.Header().Set("Content-Length", strconv.Itoa(len(body))) // lets the client finish reading before the node stops
+	w.WriteHeader(status)
+	_, failed := w.Write(body)
+	if failed = errors.Join(failed, http.NewResponseController(w).Flush()); failed != nil {
+		s.cfg.Logger.Debug("cannot send the response to an admin command", "error", failed)
+	}
+	if err == nil {
+		s.cfg.Halt()
+	}
 }
 
 // resetHandler handles reset and join commands, one at a time. After accepting a command, it stops the node.

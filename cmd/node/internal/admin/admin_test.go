@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -51,6 +52,39 @@ func TestDryRunsNeedAClusterOnlyIfTheirCommandsDo(t *testing.T) {
 		s.handler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, path, nil))
 		if response.Code != want || s.Stopped() {
 			t.Errorf("%s: got %d, want %d; stopped: %v", path, response.Code, want, s.Stopped())
+		}
+	}
+}
+
+func TestAForcedBootNeedsForceForEachLoss(t *testing.T) {
+	for _, c := range []struct {
+		path   string
+		losses []string
+		status int
+		boots  bool
+	}{
+		{"/standalone", nil, http.StatusOK, true},
+		{"/standalone", []string{"q"}, http.StatusPreconditionFailed, false},
+		{"/standalone?force=true", []string{"q"}, http.StatusOK, true},
+		{"/dry-run/standalone", nil, http.StatusOK, false},
+		{"/dry-run/standalone", []string{"q"}, http.StatusPreconditionFailed, false},
+		{"/dry-run/standalone?force=true", []string{"q"}, http.StatusOK, false},
+	} {
+		response, approved, halted := httptest.NewRecorder(), false, false
+		s := New(Config{
+			Health: health.New(health.Config{}), Plugins: http.NotFoundHandler(), Logger: slog.New(slog.DiscardHandler),
+			Halt: func() { halted = response.Flushed },
+			StandAlone: func(_ context.Context, approve func([]string) error) error {
+				err := approve(c.losses)
+				approved = err == nil
+				return err
+			},
+		})
+		s.Joined()
+		s.handler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, c.path, nil))
+		want := []string{"[]", `["q"]`}[len(c.losses)]
+		if response.Code != c.status || response.Body.String() != want || approved != c.boots || halted != c.boots {
+			t.Errorf("%+v: got %d %s, approved %t, halted %t", c, response.Code, response.Body, approved, halted)
 		}
 	}
 }

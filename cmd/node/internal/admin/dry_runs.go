@@ -12,10 +12,9 @@ import (
 func (s *Server) dryRuns() http.Handler {
 	mux := http.NewServeMux()
 	for path, unchecked := range map[string]string{
-		"/stop":       "",
-		"/stopwait":   "",
-		"/reload":     "whether the node can start with its current configuration files",
-		"/standalone": "whether the cluster has lost its majority",
+		"/stop":     "",
+		"/stopwait": "",
+		"/reload":   "whether the node can start with its current configuration files",
 	} {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 			if unchecked != "" {
@@ -24,6 +23,7 @@ func (s *Server) dryRuns() http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 		})
 	}
+	mux.HandleFunc("POST /standalone", s.standAlone)
 	mux.HandleFunc("POST /reset", s.resetHandler(func(ctx context.Context, o control.ResetRequest) (string, error) {
 		return s.cfg.Resetter.Reset(ctx, o.Force)
 	}))

@@ -1,0 +1,96 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/peer"
+)
+
+const self, other, lost = "a@0000000000000001", "b@0000000000000002", "c@0000000000000003"
+
+// replicas has a peer.Replica, a peer.ClosedReplica or an error for each node.
+type replicas map[string]any
+
+func losses(t *testing.T, state meta.StoredState, metaGroup, queueGroup replicas) string {
+	state.Definitions = topology.New()
+	for _, c := range []topology.Command{topology.DeclareVHost{VHost: topology.VHost{Name: "v"}}, topology.DeclareQueue{Queue: topology.Queue{VHost: "v", Name: "it's", Durable: true, Group: 1}}} {
+		if _, err := state.Definitions.Apply(c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := Survey{
+		Self: self, Running: []string{other},
+		Open: func(_ context.Context, id string, group uint64) (peer.Replica, error) {
+			if r, open := []replicas{metaGroup, queueGroup}[group][id].(peer.Replica); open {
+				return r, nil
+			}
+			return peer.Replica{}, errors.New("not open")
+		},
+		Closed: func(_ context.Context, id string, _ uint64) (peer.ClosedReplica, error) {
+			c, _ := queueGroup[id].(peer.ClosedReplica)
+			err, _ := queueGroup[id].(error)
+			return c, err
+		},
+	}
+	return strings.Join(s.Losses(t.Context(), state, nil), "\n")
+}
+
+func TestLossesNameEachQueueAndItsHolders(t *testing.T) {
+	const (
+		queue   = " messages of queue 'it's' in vhost 'v'. Replicas: "
+		restore = ` To keep them: warrenctl restore b.backup --vhost 'v' --queue 'it'\''s'`
+		behind  = "Would lose the latest" + queue + "a (running), b (running), c (down)." + restore + " --overwrite"
+		absent  = "Would lose ALL" + queue + "b (running), c (down)." + restore
+		nowhere = "Would lose ALL" + queue + "c (down)."
+	)
+	open := func(term, index uint64) any { return peer.Replica{LastTerm: term, Last: index} }
+	closed := func(index uint64) any { return peer.ClosedReplica{LastIndex: index} }
+	all := []string{self, other, lost}
+	for name, c := range map[string]struct {
+		level  uint64
+		listed []string
+		found  replicas
+		want   string
+	}{
+		"equal logs":                   {level.Seventh, all, replicas{self: open(2, 9), other: open(2, 9)}, ""},
+		"equal closed logs":            {level.Seventh, all, replicas{self: closed(9), other: closed(9)}, ""},
+		"a longer but stale log":       {level.Seventh, all, replicas{self: open(3, 5), other: open(2, 9)}, ""},
+		"a later term":                 {level.Seventh, all, replicas{self: open(2, 9), other: open(3, 5)}, behind},
+		"a longer closed log":          {level.Seventh, all, replicas{self: open(2, 8), other: closed(9)}, behind},
+		"a corrupt local log":          {level.Seventh, all, replicas{self: peer.ClosedReplica{Corrupt: true, ReadableIndex: 4, LastIndex: 9}, other: open(2, 9)}, behind},
+		"a survivor that fails":        {level.Seventh, all, replicas{self: open(2, 9), other: errors.New("timeout")}, behind},
+		"a survivor of 0.5.0":          {level.Sixth, all, replicas{self: closed(9)}, behind},
+		"only on the survivor":         {level.Seventh, all[1:], replicas{other: open(2, 9)}, absent},
+		"unlisted on the survivor":     {level.Seventh, all[2:], replicas{other: closed(9)}, absent},
+		"listed but empty":             {level.Seventh, all, replicas{self: open(0, 0), other: open(2, 9)}, absent},
+		"half of a snapshot":           {level.Seventh, all, replicas{self: closed(math.MaxUint64)}, nowhere},
+		"only on a lost node":          {level.Seventh, all[2:], replicas{}, nowhere},
+		"unlisted here":                {level.Seventh, all[2:], replicas{self: closed(9)}, ""},
+		"unlisted here, below level 7": {level.Sixth, all[2:], replicas{self: closed(9)}, nowhere},
+	} {
+		state := meta.StoredState{Level: c.level, Groups: []meta.GroupInfo{{ID: 1, Replicas: c.listed}}}
+		if got := losses(t, state, nil, c.found); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+}
+
+func TestLossesIncludeDataOutsideDeclaredQueues(t *testing.T) {
+	state := meta.StoredState{Level: level.Seventh, RetainedGroup: 1, Groups: []meta.GroupInfo{{ID: 1, Replicas: []string{lost}, Orphans: true}}}
+	got := losses(t, state, replicas{self: peer.Replica{LastTerm: 2, Last: 8}, other: peer.Replica{LastTerm: 2, Last: 9}}, nil)
+	for _, want := range []string{"run this command on b instead", "ALL retained MQTT messages", "orphaned queues in queue group 1"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing from %s", want, got)
+		}
+	}
+	if got := (Survey{}).Losses(t.Context(), meta.StoredState{}, errors.New("corrupt")); len(got) != 1 {
+		t.Errorf("unreadable definitions are reported as %q", got)
+	}
+}
