@@ -33,7 +33,7 @@ func (q *Queue) Capture(completed []DeadLetter) *Capture {
 		QueuedCount: q.Messages(), ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
 		image: q.image(0, false), cut: q.cutImage(0), completed: completed,
 	}
-	c.Segments, c.Offsets, c.Publishers = c.image.segments, c.image.offsets, c.cut.publishers
+	c.Segments, c.Offsets, c.Publishers = slices.Collect(q.Segments(0)), c.image.offsets, c.cut.publishers
 	slices.SortFunc(completed, func(a, b DeadLetter) int { return cmp.Compare(a.Number, b.Number) })
 	return c
 }

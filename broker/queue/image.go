@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
 	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 )
 
@@ -42,7 +43,7 @@ type queueImage struct {
 	lost    [listKinds][]Range
 	trimmed uint64 // the number of a stream's messages that retention has removed; 0 below level 6
 
-	segments     []Segment
+	segments     []archive.File
 	queued, dead listImage
 	schedule     *schedule // nil if no message was ever scheduled
 
@@ -62,7 +63,7 @@ func (q *Queue) image(since uint64, cache bool) queueImage {
 		offsetsChanged: q.settings.Stream && changedAfter(q.streamOrEmpty().offsetsChanged, since),
 	}
 	if q.stream != nil {
-		im.segments = slices.Collect(q.Segments(0))
+		im.segments = slices.Clone(q.stream.archive.Files())
 	}
 	if q.schedule != nil {
 		im.schedule, im.duesChanged = q.schedule.freeze(), changedAfter(q.schedule.duesChanged, since)
@@ -78,7 +79,7 @@ func (q *Queue) image(since uint64, cache bool) queueImage {
 
 // memory estimates the bytes that the image does not share with its queue.
 func (im *queueImage) memory() int {
-	index := 8*(len(im.queued)+len(im.dead)) + 48*len(im.schedule.pageList()) + 96*len(im.segments)
+	index := 8*(len(im.queued)+len(im.dead)) + 48*len(im.schedule.pageList()) + 160*len(im.segments)
 	return index + 32*(len(im.modified.bySeq)+len(im.offsets))
 }
 

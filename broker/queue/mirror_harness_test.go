@@ -92,7 +92,11 @@ func (g *siteGroup) archive(id ID, runs int) {
 	}
 	if closed := g.do(CloseSegment{Queue: id, Last: chunks[len(chunks)-1].Next() - 1})[0]; closed.Status == Applied {
 		put(&g.files, closed.Seq, chunks)
-		g.do(CommitSegment{Queue: id, Number: closed.Seq, Size: 1, Checksum: 1})
+		size := 104 // like a file of format 2
+		for _, c := range chunks {
+			size += 28 + len(c.Data)
+		}
+		g.do(CommitSegment{Queue: id, Number: closed.Seq, Size: uint64(size), Checksum: 1})
 	}
 }
 

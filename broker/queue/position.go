@@ -3,6 +3,7 @@ package queue
 import (
 	"encoding/binary"
 
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -55,6 +56,7 @@ type copyPosition struct {
 	windows map[uint64]windowPosition // by exchange
 
 	messages, bytes uint64 // an estimate of what the copy lacks
+	sizes           archive.Sizes
 }
 
 type windowPosition struct {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
 	"github.com/warrenmq/warren/internal/lineage"
 )
 
@@ -282,7 +283,7 @@ func (r *Recording) Select(id ID, p Position) (bytes uint64, err error) {
 		r.unsent = append(r.unsent, q)
 	}
 	bytes = q.copy.bytes + storedMessageBytes*q.copy.messages
-	if q.start.settings.Local.Set() || slices.ContainsFunc(q.start.segments, func(s Segment) bool { return s.Offloaded }) {
+	if q.start.settings.Local.Set() || slices.ContainsFunc(q.start.segments, func(f archive.File) bool { return f.Offloaded }) {
 		r.tieredBytes += bytes
 	}
 	return bytes, nil

@@ -8,6 +8,8 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
 )
 
 // RecordedBodies reads the messages of a Recording.
@@ -327,7 +329,7 @@ func (w *additionWriter) writeList(q *recordedQueue, kind listKind) error {
 
 func (w *additionWriter) addList(q *recordedQueue, kind listKind) error {
 	for i := 0; kind == queuedList && i < len(q.start.segments); i++ {
-		if err := w.addSegment(&q.start.segments[i]); err != nil {
+		if err := w.addSegment(&q.start.segments[i], &q.copy.sizes); err != nil {
 			return err
 		}
 	}
@@ -362,8 +364,8 @@ func (w *additionWriter) addFromLog(a *addition) error {
 	return w.add(a.mirrorSpan, &m)
 }
 
-// addSegment adds the messages of a segment that the copy lacks. They share the segment's recorded size equally.
-func (w *additionWriter) addSegment(s *Segment) error {
+// addSegment adds the messages of a segment that the copy lacks.
+func (w *additionWriter) addSegment(s *archive.File, sizes *archive.Sizes) error {
 	var (
 		buffer StreamBuffer
 		cursor StreamCursor
@@ -375,11 +377,11 @@ func (w *additionWriter) addSegment(s *Segment) error {
 		}
 		buffer.Reuse(w.space)
 		before := w.step.through
-		err := w.log.bodies.ReadSegment(*s, s.Next(before+1), &buffer, segmentReadBytes)
+		err := w.log.bodies.ReadSegment(s.Segment, s.Next(before+1), &buffer, segmentReadBytes)
 		for i := 0; err == nil && i < len(buffer.Chunks); i++ {
 			for cursor.Reset(&buffer.Chunks[i]); err == nil && cursor.Advance(); {
 				m = cursor.Message(&m)
-				err = w.addArchived(s, cursor.Seq, buffer.Chunks[i].At, &m)
+				err = w.addArchived(s, sizes, &cursor, buffer.Chunks[i].At, &m)
 			}
 			err = cmp.Or(err, cursor.Err())
 		}
@@ -393,7 +395,8 @@ func (w *additionWriter) addSegment(s *Segment) error {
 	return nil
 }
 
-func (w *additionWriter) addArchived(s *Segment, seq uint64, at int64, m *Message) error {
+func (w *additionWriter) addArchived(s *archive.File, sizes *archive.Sizes, cursor *StreamCursor, at int64, m *Message) error {
+	seq := cursor.Seq
 	if seq+uint64(m.Ordinals())-1 <= w.step.through {
 		return nil
 	}
@@ -403,8 +406,16 @@ func (w *additionWriter) addArchived(s *Segment, seq uint64, at int64, m *Messag
 	if w.step.through >= s.Last || seq != s.Next(w.step.through+1) {
 		return fmt.Errorf("unexpected message at offset %d", seq-1)
 	}
-	earlier := s.Overlap(Range{First: 0, Last: seq - 1})
-	return w.add(mirrorSpan{first: seq, at: at, bytes: share(s.Bytes, earlier, earlier+uint64(m.Ordinals()), s.Messages())}, m)
+	size := len(m.Body) // see stream_size.go
+	if !cursor.IsEntry && s.CountsWholeMessages() {
+		size = cursor.stop - cursor.start
+	}
+	bytes, after := sizes.Next(s, Range{First: seq, Last: cursor.next - 1}, uint64(max(size, m.Ordinals())))
+	err := w.add(mirrorSpan{first: seq, at: at, bytes: bytes}, m)
+	if err == nil {
+		*sizes = after
+	}
+	return err
 }
 
 func (w *additionWriter) add(span mirrorSpan, m *Message) error {

@@ -25,8 +25,6 @@ type features struct {
 	node  *cluster.Node
 	vhost string
 	level uint64 // the level at which the data is written; at least 3
-
-	copied bool // the node has received the data as a standby
 }
 
 func (f fixture) features(t *testing.T, n *cluster.Node, clusterLevel uint64) features {
@@ -277,7 +275,6 @@ func (f features) verifyRestored() {
 
 // verifyCopied is like verify, but for a standby after a switchover. The permissions of its local user, guest, were not copied.
 func (f features) verifyCopied() {
-	f.copied = true
 	for _, vhost := range []string{"@", "@-streams", "@-upstream"} {
 		f.api(`PUT /permissions/` + vhost + `/guest {"configure":".*","write":".*","read":".*"}`)
 	}

@@ -90,32 +90,9 @@ func (f features) verifyStreamRecords() {
 	f.api(`POST /warren/restore/finish-copy {"queues":[{"vhost":"@","name":"copying"}]}`)
 }
 
-// verifyTieredStream checks the stream's messages, and that its segment moves to the object store.
-//
-// If the primary closes the segment between two rounds, a standby copies the rest of it with the segment's average message size. Its copy
-// can then count as too small for a segment, until more messages arrive.
-func (f features) verifyTieredStream() {
-	s := tieredStream
-	f.awaitAtLeast(s.name, "message_bytes", 1) // the statistics are available
-	if size, _ := object(f.api("GET /queues/@/" + s.name))["message_bytes"].(float64); !f.copied || size >= float64(2*s.padding) {
-		f.awaitAtLeast(s.name, "message_bytes_remote", s.padding)
-		f.verifyStream(s)
-		return
-	}
-	f.t.Logf("the copy of %s in %s has an estimated size", s.name, f.vhost)
-	f.verifyStream(s)
-	c := f.connectStream()
-	defer c.conn.Close()
-	verified, large := sc.Entry{Offset: 9, Data: dataSection(s.body(9))}, sc.Entry{Offset: 10, Data: dataSection(s.body(0))}
-	c.do(sc.DeclarePublisher, uint8(1), "", s.name)
-	check(f.t, c.conn.SendVersion(sc.Publish, 2, uint8(1), uint32(1), uint64(1), "large", large.Data))
-	c.await(sc.PublishConfirm)
-	f.awaitAtLeast(s.name, "message_bytes_remote", s.padding)
-	c.expectEntries(s.name, append(f.streamEntries(s), verified, large))
-}
-
 func (f features) verifyLevel5() {
-	f.verifyTieredStream()
+	f.awaitAtLeast(tieredStream.name, "message_bytes_remote", tieredStream.padding)
+	f.verifyStream(tieredStream)
 
 	c := f.connect()
 	c.publish("", "included", text("new"))
