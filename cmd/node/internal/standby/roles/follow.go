@@ -22,6 +22,8 @@ const (
 
 var errQueueDeclared = errors.New("clients keep declaring queues on this cluster; stop them, and run follow again")
 
+var errOvertaken = standby.Conflict("another command has made this cluster the standby meanwhile; check standby_status")
+
 // Follow implements standby.Operator. It changes two clusters, so it continues if ctx ends.
 func (r *Roles) Follow(ctx context.Context, request standby.FollowRequest, caller string) (standby.Status, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), followTimeout)
@@ -67,7 +69,11 @@ func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.F
 
 func (r *Roles) storeAcceptance(ctx context.Context, o *offer, accepted pair.Acceptance, request *standby.FollowRequest) (pair.State, error) {
 	accepted.Name = clip(accepted.Name)
+	overtaken := false
 	s, err := r.update(ctx, func(s *pair.State) (bool, error) {
+		if overtaken = s.Role == pair.Standby && s.ID == accepted.Primary.ID && (o.Standby.Role != pair.Standby || o.Standby.ID != s.ID); overtaken {
+			return false, nil
+		}
 		if _, last := r.cfg.Cluster.Queues(); o.NewCopy && last != o.Standby.Shift {
 			return false, errQueueDeclared
 		}
@@ -76,6 +82,9 @@ func (r *Roles) storeAcceptance(ctx context.Context, o *offer, accepted pair.Acc
 		}
 		return true, s.Follow(o.Offer, accepted, request.CACert, r.cfg.Cluster.Now())
 	})
+	if overtaken {
+		return s, errOvertaken
+	}
 	if err != nil {
 		return s, fmt.Errorf("the primary has accepted this standby, but this cluster could not store that; "+
 			"run follow again, or forget_standby on the primary: %w", err)

@@ -2,6 +2,7 @@ package roles
 
 import (
 	"context"
+	"errors"
 
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -20,9 +21,13 @@ func (r *Roles) Rejoin(ctx context.Context, fenced pair.State, ownCACert, caller
 	case !s.SameFencing(&fenced):
 		return standby.Status{}, standby.Conflict("this cluster's role has changed meanwhile; check standby_status on both")
 	}
-	return r.followFrom(ctx, s, &standby.FollowRequest{
+	status, err := r.followFrom(ctx, s, &standby.FollowRequest{
 		URLs: s.Peer.URLs, User: s.Peer.User, Password: s.Peer.Password, CACert: s.Peer.CACert, OwnCACert: ownCACert,
 		MaxLagSeconds: s.MaxLag.Seconds(), Overwrite: true,
 		AllowPlaintext: true, // the operator has permitted these URLs before
 	}, caller)
+	if errors.Is(err, errOvertaken) {
+		return r.describe(r.current(ctx))
+	}
+	return status, err
 }

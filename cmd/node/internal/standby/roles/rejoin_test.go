@@ -2,7 +2,9 @@ package roles
 
 import (
 	"encoding/pem"
+	"errors"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +51,29 @@ func TestRejoinKeepsTheSettingsAndRefusesAnotherFencing(t *testing.T) {
 		status := a.must(t, func() (standby.Status, error) { return a.Rejoin(t.Context(), a.Get(), "", "") })
 		if status.State != standby.Following || status.MaxLagSeconds != 5 || b.Get().Peer.URLs[0] != "http://a" {
 			t.Errorf("a has %+v, and b has the peer %+v", status, b.Get().Peer)
+		}
+	})
+}
+
+func TestTheLoserOfTwoConcurrentCommandsLeavesThePairAlone(t *testing.T) {
+	both := func(command func() error) error {
+		other := make(chan error)
+		go func() { other <- command() }()
+		return errors.Join(command(), <-other)
+	}
+	withLimitedPair(t, func(t *testing.T, a, b *site) {
+		b.mustPromote(t)
+		fenced := a.Get()
+		if err := both(func() error { return errorOf(a.Rejoin(t.Context(), fenced, "", "")) }); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		a.expect(t, pair.Standby, standby.Following)
+	})
+	withSites(t, func(t *testing.T, _, b *site) {
+		err := both(func() error { return errorOf(b.Follow(t.Context(), b.request(), "admin")) })
+		if refused(t, err, "another command"); strings.Contains(err.Error(), "forget_standby") {
+			t.Error(err)
 		}
 	})
 }

@@ -137,11 +137,12 @@ func TestSwitchoversReverseTheRolesQuickly(t *testing.T) {
 }
 
 func TestASwitchoverSurvivesItsRequestAndChangesOfLeader(t *testing.T) {
-	for after := 300 * time.Millisecond; after < 1500*time.Millisecond; after += 100 * time.Millisecond {
+	for after := time.Duration(0); after < 1500*time.Millisecond; after += 100 * time.Millisecond {
 		withSites(t, func(t *testing.T, a, b *site) {
 			b.mustFollow(t, b.request())
-			ctx, cancel := context.WithTimeout(t.Context(), after)
+			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
+			b.whenSwitching(func() { time.AfterFunc(after, cancel) })
 			_, _ = b.Switchover(ctx, standby.SwitchoverRequest{})
 			for _, deposed := range []bool{true, false} {
 				a.deposed.Store(deposed)
@@ -158,7 +159,7 @@ func TestThePrimaryResumesAfterAFailedSwitchover(t *testing.T) {
 	for _, abort := range []bool{false, true} {
 		withSites(t, func(t *testing.T, a, b *site) {
 			b.mustFollow(t, b.request())
-			b.noRounds.Store(true)
+			b.whenSwitching(func() { b.noRounds.Store(true) })
 			time.AfterFunc(2*time.Second, func() {
 				if !a.Get().Frozen {
 					t.Error("the primary has not frozen")
@@ -177,6 +178,27 @@ func TestThePrimaryResumesAfterAFailedSwitchover(t *testing.T) {
 			b.expect(t, pair.Standby, standby.Following)
 		})
 	}
+}
+
+// whenSwitching calls f in the background once a switchover has begun.
+func (s *site) whenSwitching(f func()) {
+	go func() {
+		for !s.Get().Switchover.Active {
+			time.Sleep(time.Millisecond)
+		}
+		f()
+	}()
+}
+
+func TestASwitchoverDoesNotCloseThePrimaryIfRoundsHaveJustStopped(t *testing.T) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		b.mustFollow(t, b.request())
+		b.noRounds.Store(true)
+		refused(t, errorOf(b.Switchover(t.Context(), standby.SwitchoverRequest{})), "not started")
+		if s := a.Get(); s.Switchover.Attempt != 0 || s.Closed {
+			t.Errorf("%+v", s)
+		}
+	})
 }
 
 func TestASwitchoverThatCannotWorkDoesNotCloseThePrimary(t *testing.T) {

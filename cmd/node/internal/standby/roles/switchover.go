@@ -87,9 +87,9 @@ func (r *Roles) previewSwitchover(ctx context.Context) (standby.Status, error) {
 	if n := len(s.Progress.Behind.Unavailable); n > 0 {
 		checks = slices.Insert(checks, 0, check(standby.SubjectHealth, standby.CheckFailed,
 			"A switchover needs all queues, and %d are unavailable; standby_status names them", n))
-	} else if lag, known := s.Lag(now); !known || lag > switchoverLag {
+	} else if lag, known := s.Lag(now); !known || lag > switchoverLag || s.Progress.Problem() != "" {
 		checks = slices.Insert(checks, 0, check(standby.SubjectHealth, standby.CheckWarning,
-			"A switchover waits until the standby has caught up to within %v%s", switchoverLag, lastError(&s)))
+			"A switchover waits until a round succeeds and the standby has caught up to within %v%s", switchoverLag, lastError(&s)))
 	}
 	status := standby.Describe(s, now)
 	status.Checks = append(r.cfg.Checker.checkHealth(ctx), checks...)
@@ -111,6 +111,7 @@ const noPrimary = "the switchover was not started, because it needs the primary;
 
 // prepareSwitchover makes the checks, and waits for a small lag. It changes nothing.
 func (r *Roles) prepareSwitchover(ctx context.Context, deadline time.Time, force bool) ([]standby.Check, error) {
+	requested := r.cfg.Cluster.Now()
 	s, err := r.currentStandby(ctx)
 	if err != nil || s.Switchover.Active {
 		return nil, err
@@ -123,7 +124,7 @@ func (r *Roles) prepareSwitchover(ctx context.Context, deadline time.Time, force
 		return nil, err
 	}
 	began := r.cfg.Cluster.Now()
-	if s, err = r.awaitSmallLag(ctx, deadline); err != nil {
+	if s, err = r.awaitSmallLag(ctx, requested, deadline); err != nil {
 		return nil, err
 	}
 	if r.cfg.Cluster.Now().Sub(began) >= leaderPoll { // catching up can raise an alarm
@@ -178,19 +179,20 @@ func checkReversedLevels(own, primary uint64, maxLag time.Duration) (warning str
 		primary, own), nil
 }
 
-// awaitSmallLag also returns if the state allows no switchover at all, which pair.State.BeginSwitchover then explains.
-func (r *Roles) awaitSmallLag(ctx context.Context, deadline time.Time) (pair.State, error) {
+// awaitSmallLag waits for a complete round that was requested since the given time, because a small lag does not show that rounds still
+// work. It also returns if the state allows no switchover at all, which pair.State.BeginSwitchover then explains.
+func (r *Roles) awaitSmallLag(ctx context.Context, since, deadline time.Time) (pair.State, error) {
 	for {
 		s, changed := r.watch()
 		now := r.cfg.Cluster.Now()
 		lag, known := s.Lag(now)
-		switch {
-		case s.Role != pair.Standby, s.Progress.NeedsOperator(), s.Progress.Copied() && known && lag <= switchoverLag:
+		switch p := &s.Progress; {
+		case s.Role != pair.Standby, s.Switchover.Active, p.NeedsOperator(), !p.Point.Before(since) && p.Problem() == "" && known && lag <= switchoverLag:
 			return s, nil
 		case !now.Before(deadline):
-			return s, standby.Conflict("the switchover was not started, because the standby has not caught up to within %v; "+
-				"wait, or allow more time%s", switchoverLag, lastError(&s))
-		case !pause(ctx, changed, leaderPoll):
+			return s, standby.Conflict("the switchover was not started, because the standby has not caught up in time; "+
+				"wait, or allow more time%s", lastError(&s))
+		case !pause(ctx, changed, progressPoll):
 			return s, ctx.Err()
 		}
 	}
