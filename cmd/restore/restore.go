@@ -370,7 +370,11 @@ func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	if len(list) == 0 {
 		return nil
 	}
-	file, err := encodeDefinitions(list, r.nodes)
+	nodes := r.nodes
+	if r.result.Appended { // the link of a fail-back permits only lists
+		nodes = 0
+	}
+	file, err := encodeDefinitions(list, nodes)
 	if err != nil {
 		return err
 	}
