@@ -323,7 +323,7 @@ func writeMQTTState(ctx context.Context, w *backup.Writer, store mqttstate.Store
 	if err := writeSessions(w, store, progress, vhost, selected); err != nil || onlyQueue != "" {
 		return err
 	}
-	return writeRetained(ctx, w, store, vhost, now, func(*mqttstate.Retained) bool { return true })
+	return writeRetained(ctx, w, store, vhost, 0, now, func(*mqttstate.Retained) bool { return true })
 }
 
 // writeSessions writes the selected persistent sessions of a virtual host.
@@ -356,9 +356,9 @@ func writeSessions(w *backup.Writer, store mqttstate.Store, progress *backupProg
 }
 
 // writeRetained writes the selected retained messages of a virtual host.
-func writeRetained(ctx context.Context, w *backup.Writer, store mqttstate.Store, vhost string, now func() time.Time,
+func writeRetained(ctx context.Context, w *backup.Writer, store mqttstate.Store, vhost string, after uint64, now func() time.Time,
 	selected func(*mqttstate.Retained) bool) error {
-	for r, err := range mqttstate.AllRetained(ctx, store, vhost, "", now) {
+	for r, err := range mqttstate.RetainedAfter(ctx, store, vhost, "", after, now) {
 		if err != nil {
 			return fmt.Errorf("cannot read the retained messages for a backup: %w", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
@@ -19,9 +20,6 @@ import (
 // UnreplicatedFunc captures the messages of a fenced cluster that its standby lacked when it was promoted. It also returns the standby's
 // recovery point, which is zero if the new primary cannot tell what it has. The capture then has whole queues.
 type UnreplicatedFunc func(ctx context.Context, queues []*topology.Queue) (c Capture, recoveryPoint time.Time, err error)
-
-// clockMargin allows for the difference between the clocks of two clusters.
-const clockMargin = time.Minute
 
 // startUnreplicated captures the unreplicated messages. A fenced cluster does not change, so it needs no pause for a consistent cut.
 func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*startedBackup, error) {
@@ -56,17 +54,28 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 	return b, nil
 }
 
-// writeUnreplicated writes the recent retained messages, the queues that have unreplicated messages, and the MQTT sessions that read those
-// queues. It leaves out the state that the new primary has advanced on its own: MQTT flows, checkpoints, deduplication windows and stored
-// offsets.
+// writeUnreplicated writes the unreplicated messages, retained messages and deduplication IDs, and the MQTT sessions that read those messages.
+// It leaves out the state that the new primary has advanced on its own: MQTT flows, checkpoints, publishers and stored offsets.
 func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *startedBackup, scope backupScope) error {
 	written, marker := make(map[mqttstate.QueueRef]bool), newDuplicateMarker(w.Write, b.capture, b.queues)
+	after, since, withIDs := uint64(0), b.recoveryPoint, false
+	if c, known := b.capture.(standby.OriginCapture); known {
+		after, since = c.Retained()
+		withIDs = b.header.Level >= level.Seventh // a cluster below that level could not append them, and rejects such a backup anyway
+	}
 	err := b.capture.Read(b.queues, func(r backup.Record) error {
 		switch r := r.(type) {
 		case *backup.Queue:
-			if r.DeduplicationRecords = 0; r.Messages() > 0 {
-				written[mqttstate.QueueRef{VHost: r.VHost, Name: r.Name}] = true
+			if !withIDs {
+				r.DeduplicationRecords = 0
+			}
+			if r.Messages()+r.DeduplicationRecords > 0 {
+				written[mqttstate.QueueRef{VHost: r.VHost, Name: r.Name}] = r.Messages() > 0
 				return marker.begin(r)
+			}
+		case *backup.Window:
+			if withIDs {
+				return w.Write(r)
 			}
 		case *backup.Message:
 			return marker.add(r)
@@ -87,9 +96,7 @@ func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *
 		if scope.queue != "" {
 			continue
 		}
-		if err := writeRetained(ctx, w, s.mqttStore, vhost, s.now, func(r *mqttstate.Retained) bool {
-			return r.Stored.After(b.recoveryPoint.Add(-clockMargin))
-		}); err != nil {
+		if err := writeRetained(ctx, w, s.mqttStore, vhost, after, s.now, func(r *mqttstate.Retained) bool { return r.Stored.After(since) }); err != nil {
 			return err
 		}
 	}

@@ -79,13 +79,18 @@ func RetainedFromLog(topic string, m *queue.Message) (*Retained, error) {
 
 // AllRetained iterates over the retained messages that match a filter, wherever they are stored. An error ends the iteration.
 func AllRetained(ctx context.Context, store Store, vhost, filter string, now func() time.Time) iter.Seq2[*Retained, error] {
+	return RetainedAfter(ctx, store, vhost, filter, 0, now)
+}
+
+// RetainedAfter is like AllRetained, with a RetainedQuery.After.
+func RetainedAfter(ctx context.Context, store Store, vhost, filter string, after uint64, now func() time.Time) iter.Seq2[*Retained, error] {
 	const pageMessages, pageBytes = 4096, 1 << 20
 	reader, ok := store.(RetainedReader)
 	if !ok {
 		reader = StateReader{Store: store, Now: now}
 	}
 	return func(yield func(*Retained, error) bool) {
-		q := RetainedQuery{VHost: vhost, Filter: filter, MaxMessages: pageMessages, MaxBytes: pageBytes}
+		q := RetainedQuery{VHost: vhost, Filter: filter, MaxMessages: pageMessages, MaxBytes: pageBytes, After: after}
 		for more := true; more; more = q.From != "" {
 			page, err := reader.ReadRetained(ctx, q)
 			if err != nil {
@@ -129,7 +134,13 @@ func (c *coder) retainedRequest(v *RetainedRequest) {
 		number(c, &q.MaxBytes)
 	})
 	list(c, &v.Commands, (*coder).retainedCommand)
-	c.trailer(&v.Scan)
+	if v.Query == nil {
+		c.trailer(&v.Scan)
+	} else if v.Query.After > 0 || (c.decoding && c.in.Len() > 0) { // omitted like a trailer
+		if number(c, &v.Query.After); v.Query.After == 0 {
+			c.fail()
+		}
+	}
 }
 
 // trailer encodes or decodes a last field. An empty one is omitted, so that earlier releases can read the result.

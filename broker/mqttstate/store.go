@@ -87,6 +87,8 @@ type RetainedQuery struct {
 	From        string // the page has only topics that equal From or sort after it
 	MaxMessages int    // at least 1
 	MaxBytes    int64  // limit on the total size of the messages; even the first message must fit
+	// After leaves out the messages up to this update number, if the store numbers its updates. It needs cluster level 7.
+	After uint64
 }
 
 // RetainedPage is the result of a RetainedQuery. A page can be empty although more pages follow.

@@ -33,12 +33,18 @@ func (MarkLost) Level() uint64 { return level.Sixth }
 
 // LostQueues returns the number of queues that have lost messages which a standby would keep.
 func (s *State) LostQueues() (n int) {
-	for id, l := range s.losses {
-		if q := s.queues[id]; q != nil && (q.retainedFrom(l) < q.First() || len(slices.Concat(l.ranges[:]...)) > 0 || q.hasGap(l)) {
+	for id := range s.losses {
+		if s.HasLost(id) {
 			n++
 		}
 	}
 	return n
+}
+
+// HasLost reports whether LostQueues counts a queue.
+func (s *State) HasLost(id ID) bool {
+	q, l := s.queues[id], s.losses[id]
+	return q != nil && (q.retainedFrom(l) < q.First() || len(slices.Concat(l.ranges[:]...)) > 0 || q.hasGap(l))
 }
 
 // hasGap reports whether a stream that has lost messages still lacks some after its first one.

@@ -101,7 +101,7 @@ func (q *Queue) copyTracking(c *StreamCopy) {
 type RestoreDeduplication struct {
 	Queue        ID
 	Backup, From uint64
-	Window       WindowPart // IDs to insert at the oldest end of the queue's window; may be empty
+	Window       WindowPart // IDs to add to the queue's window; may be empty
 	Stamps       []StoredStamp
 }
 
@@ -152,9 +152,13 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	} else if w.settings.Header != part.Settings.Header { // a policy now takes IDs from a different header, so the restored IDs are not comparable
 		return
 	}
+	entries := part.Entries
+	if m.level >= level.Seventh && w.len() > 0 {
+		entries = q.windows.addNewer(m, w, entries)
+	}
 	have := int(w.len())
 	inGroup := max(MaxDeduplicationIDs-int(m.totals.DeduplicationIDs+q.DeduplicationIDs()), guaranteedIDs-have)
-	n := min(len(part.Entries)/entryBytes, int(w.settings.Size)-have, inGroup)
+	n := min(len(entries)/entryBytes, int(w.settings.Size)-have, inGroup)
 	if n <= 0 {
 		return
 	}
@@ -164,8 +168,25 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	if i, ok := q.windows.search(w.exchange); !ok {
 		q.windows.list = slices.Insert(q.windows.list, i, w)
 	}
-	w.prepend(part.Entries[len(part.Entries)-n*entryBytes:])
+	w.prepend(entries[len(entries)-n*entryBytes:])
 	q.windows.ids += uint64(n)
+}
+
+// addNewer adds the missing entries that are newer than the window's oldest one, and returns the other missing entries. A fail-back needs
+// that, because its IDs follow those that the standby has copied, which may fill the window.
+func (ws *windows) addNewer(m moment, w *window, entries []byte) (older []byte) {
+	timeOf := func(e []byte) int64 { return int64(binary.LittleEndian.Uint64(e[entryTime:])) }
+	for e := range slices.Chunk(entries, entryBytes) {
+		id := messageID{digest: digest(e), ttl: binary.LittleEndian.Uint32(e[entryTTL:])}
+		switch position, has := w.newest[id.digest]; {
+		case has && timeOf(w.entry(position)) >= timeOf(e):
+		case timeOf(e) > timeOf(w.entry(w.first)):
+			ws.add(w.exchange, w.settings, id, timeOf(e), m.totals.DeduplicationIDs)
+		default:
+			older = append(older, e...)
+		}
+	}
+	return older
 }
 
 func (q *Queue) loadStamps(m moment, stamps []StoredStamp) {

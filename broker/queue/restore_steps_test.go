@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // copyStep returns a step of copy 7 into stream 1, with a message of 2 bytes at each of the given offsets.
@@ -193,5 +195,18 @@ func TestRestoreLoadsDeduplicationStateOnceAndKeepsTheNewestIDs(t *testing.T) {
 	c := restored(t, g.state).Queue(1).Capture(nil)
 	if !bytes.Equal(c.Windows()[0].Entries, want.Window.Entries) || !slices.Equal(c.Stamps(), want.Stamps) || g.state.Totals() != expectedTotals(g.state) {
 		t.Errorf("after a restart: %+v", c.cut)
+	}
+}
+
+func TestRestoredIDsDisplaceOnlyOlderOnes(t *testing.T) {
+	for l, want := range map[uint64][]byte{level.Sixth: {1, 2, 5}, level.Seventh: {5, 3, 4}} {
+		g := newGroup(t)
+		g.do(Level{Level: l}, Configure{1, Settings{Name: "q", Deduplication: deduplicationSeed(0).Window.Settings}})
+		g.restore(Applied, Restore{Queue: 1, Backup: 7}, RestoreSpan{At: 1})
+		g.do(deduplicationSeed(1, 1, 2, 5), deduplicationSeed(2, 1, 2, 3, 4, 5), deduplicationSeed(3, 1, 2)) // a higher ID has a later time
+		got := restored(t, g.state).Queue(1).Capture(nil).Windows()[0].Entries
+		if !bytes.Equal(got, deduplicationSeed(0, want...).Window.Entries) || g.state.Totals() != expectedTotals(g.state) {
+			t.Errorf("level %d: the window is %v, want the IDs %v", l, got, want)
+		}
 	}
 }

@@ -78,13 +78,14 @@ func (s *Service) beginAppend(ctx context.Context, target queue.ID, backup uint6
 	return Status{State: Partial}, nil
 }
 
+var errNoAppend = fmt.Errorf("%w: a backup of unreplicated messages cannot have checkpoints, stored offsets, the state of publishers "+
+	"or unfinished MQTT handshakes", ErrInvalid)
+
 // canAppend reports whether a record may be part of an append. The others could make the cluster's clients skip or drop messages.
 func canAppend(record backup.Record) bool {
 	switch record := record.(type) {
-	case *backup.Checkpoint:
+	case *backup.Checkpoint, *backup.Stamps, *backup.Tracking:
 		return false
-	case *backup.Queue:
-		return record.DeduplicationRecords == 0
 	case *backup.Session:
 		return record.Exchanges == nil
 	}

@@ -56,8 +56,7 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 	for {
 		record, err := r.Next()
 		if appending && !canAppend(record) {
-			return report, fmt.Errorf("%w: a backup of unreplicated messages cannot have checkpoints, stored offsets, deduplication state "+
-				"or unfinished MQTT handshakes", ErrInvalid)
+			return report, errNoAppend
 		}
 		switch record := record.(type) {
 		case *backup.Queue:
@@ -101,7 +100,7 @@ func (s *Service) loadQueue(ctx context.Context, backupID uint64, section *backu
 	case first.From > want.Records():
 		return status, leader.ErrRestoreGap
 	}
-	b := batcher{reader: r, skip: first.From, left: want.Messages, records: want.DeduplicationRecords}
+	b := batcher{reader: r, skip: first.From, left: want.Messages, records: want.DeduplicationRecords, appending: appending}
 	b.windows = windowMapper{definitions: s.Definitions, queue: &q}
 	if want.SessionNextSeq != 0 {
 		b.session, b.converter = q.ID, s.Converter
@@ -182,13 +181,14 @@ func limitWarning(s queue.Settings, messages, bytes uint64) string {
 
 // batcher reads one queue's records from a backup and encodes them as batches of restore commands.
 type batcher struct {
-	reader   *backup.Reader
-	builder  *queue.RestoreBuilder
-	skip     uint64 // number of records to skip because the queue already has them
-	left     uint64 // unread messages
-	records  uint64 // unread deduplication records
-	done     bool
-	toStream bool // the messages are appended to a stream that is in use
+	reader    *backup.Reader
+	builder   *queue.RestoreBuilder
+	skip      uint64 // number of records to skip because the queue already has them
+	left      uint64 // unread messages
+	records   uint64 // unread deduplication records
+	done      bool
+	appending bool
+	toStream  bool // the messages are appended to a stream that is in use
 	// flags marks the messages as redelivered. An unreplicated message can repeat a copied one, for example if that one fell due or was
 	// dead-lettered in the old primary.
 	flags     bool
@@ -244,6 +244,9 @@ func (b *batcher) nextDeduplication() ([]byte, error) {
 		b.records--
 		var seal func() []byte
 		record, err := b.reader.Next()
+		if b.appending && !canAppend(record) {
+			return nil, errNoAppend
+		}
 		switch record := record.(type) {
 		case *backup.Window:
 			window := b.windows.partOf(record)

@@ -151,10 +151,13 @@ func (r *entryReader) prefetch(queues []section) error {
 
 func (r *entryReader) writeSection(q section, at time.Time, emit func(backup.Record) error) error {
 	var deduplication []backup.Record
-	if q.copied == nil {
-		deduplication = deduplicationRecords(q.Capture)
-	}
 	queued, scheduled, deadLetters := q.counts()
+	switch {
+	case q.copied == nil:
+		deduplication = deduplicationRecords(q.Capture)
+	case queued+scheduled+deadLetters > 0, q.copied.Next > 0 && q.copied.Next < q.NextSeq: // the ID of a consumed message counts too
+		deduplication = windowRecords(q.Capture)
+	}
 	err := emit(&backup.Queue{
 		Kind: backup.KindQueue, Captured: at, NextSeq: q.NextSeq, DeduplicationRecords: uint64(len(deduplication)),
 		Queued: queued, Scheduled: scheduled, DeadLettered: deadLetters,
@@ -214,9 +217,7 @@ func (r *entryReader) message(ref queue.Ref) (m queue.Message, err error) {
 // deduplicationRecords returns the backup records for a queue's deduplication state and stored offsets. In a backup, these records
 // follow the queue's messages. They share memory with q.
 func deduplicationRecords(q *queue.Capture) (records []backup.Record) {
-	for _, w := range q.Windows() {
-		records = append(records, &backup.Window{ExchangeSerial: w.Exchange, Header: w.Settings.Header, Entries: w.Entries})
-	}
+	records = windowRecords(q)
 	for stamps := range slices.Chunk(q.Stamps(), backup.MaxRecordIDs) {
 		records = append(records, &backup.Stamps{Stored: stamps})
 	}
@@ -225,6 +226,13 @@ func deduplicationRecords(q *queue.Capture) (records []backup.Record) {
 	}
 	for publishers := range slices.Chunk(q.Publishers, backup.MaxRecordIDs) {
 		records = append(records, &backup.Tracking{Publishers: publishers})
+	}
+	return records
+}
+
+func windowRecords(q *queue.Capture) (records []backup.Record) {
+	for _, w := range q.Windows() {
+		records = append(records, &backup.Window{ExchangeSerial: w.Exchange, Header: w.Settings.Header, Entries: w.Entries})
 	}
 	return records
 }

@@ -7,8 +7,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// SkipCopied makes Read leave out the messages that another cluster has received, and the deduplication state and stored offsets of their
-// queues. A queue without a position is read whole. Size does not change.
+// SkipCopied makes Read leave out the messages that another cluster has received, and all other state of their queues except
+// the deduplication windows of a queue that has had further messages. A queue without a position is read whole. Size does not change.
 func (c *Capture) SkipCopied(positions map[queue.ID]queue.Position) { c.copied = positions }
 
 // section is the part of a captured queue that a backup includes.

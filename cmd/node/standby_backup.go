@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -13,9 +15,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/failback"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/follower"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/unreplicated"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -31,6 +35,8 @@ var _ standby.OriginCapture = originCapture{}
 func (c originCapture) Origin() standby.Origin { return c.origin }
 
 func (c originCapture) Overlap(id uint64) standby.Overlap { return c.copied.Overlap(queue.ID(id)) }
+
+func (c originCapture) Retained() (uint64, time.Time) { return c.copied.Retained() }
 
 // unreplicatedCapture returns the function with which a fenced cluster captures the messages that its standby lacked.
 func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Groups) management.UnreplicatedFunc {
@@ -70,7 +76,11 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 			c.Close()
 			return nil, time.Time{}, err
 		}
-		c.SkipCopied(copied.Positions)
+		positions := make(map[queue.ID]queue.Position, len(ids))
+		for _, id := range ids { // a zero position selects all messages, but no state that an append refuses
+			positions[id] = copied.Positions[id]
+		}
+		c.SkipCopied(positions)
 		return originCapture{c, origin, &copied}, copied.RecoveryPoint, nil
 	}
 }
@@ -84,12 +94,39 @@ func (b *builder) anyMoved(ids []queue.ID) (yes bool) {
 }
 
 // positionsHandler returns the handler of standby.CallPositions.
-func (b *builder) positionsHandler(groups unreplicated.Groups) func(context.Context, io.Reader, standby.Response) error {
+func (b *builder) positionsHandler(groups round.Groups) func(context.Context, io.Reader, standby.Response) error {
 	m := b.cluster.Meta
 	return unreplicated.Server{
 		Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves, Defined: b.isDefined,
-		Empty: groupUses{m}.empty, Unlisted: groupUses{m}.unlisted,
+		Empty: groupUses{m}.empty, Unlisted: groupUses{m}.unlisted, Feeders: b.feedersOfLosses,
+		LostRetained: func(ctx context.Context) (bool, error) {
+			var group uint64
+			if m.MQTT().Read(func(s *mqttstate.State) { group = s.RetainedGroup() }); group == 0 {
+				return false, nil
+			}
+			status, err := groups.Status(ctx, group, math.MaxUint64) // no queue has changed after that index
+			return status.LostRetained > 0 || b.recoveryEpochs()[group] > 0, err
+		},
 	}.Serve
+}
+
+// feedersOfLosses implements unreplicated.Server.Feeders. A queue that a forced recovery has re-created has no position at all.
+func (b *builder) feedersOfLosses(positions []round.QueuePosition) map[queue.ID]bool {
+	lost, epochs := make(map[queue.ID]bool), b.recoveryEpochs()
+	b.cluster.Meta.View(func(t *topology.Topology) {
+		for group, epoch := range epochs {
+			for _, q := range t.QueuesIn(group) {
+				lost[q.ID] = epoch > 0
+			}
+		}
+		for _, p := range positions {
+			lost[p.Queue] = p.Next == 0
+		}
+		if maps.DeleteFunc(lost, func(_ queue.ID, has bool) bool { return !has }); len(lost) > 0 {
+			follower.AddFeeders(t, lost)
+		}
+	})
+	return lost
 }
 
 // endedMoves returns the number of ended moves of each queue that has any, after a read barrier.
@@ -118,6 +155,7 @@ func (b *builder) endedMoves(ctx context.Context) (map[queue.ID]uint64, error) {
 func (b *builder) failbackHandler() roles.Handler {
 	return failback.Server{
 		Store: b.cluster.Meta.Pair(), API: http.HandlerFunc(b.serveAsOperator),
+		Problems: func(ctx context.Context) []health.Problem { return b.management.Assess(ctx).Problems },
 		Exists: func(vhost, name string) (exists bool) {
 			b.cluster.Meta.View(func(t *topology.Topology) {
 				exists = t.VHost(vhost) != nil && (name == "" || t.Queue(vhost, name) != nil)

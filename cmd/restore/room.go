@@ -76,7 +76,7 @@ func (a *arrivals) measure(file io.Reader, p *plan, status map[restore.Name]rest
 		} else if err != nil {
 			return err
 		}
-		if section, ok := record.(*backup.Queue); ok && planned[restore.NameOf(section)] {
+		if section, ok := record.(*backup.Queue); ok && planned[restore.NameOf(section)] && section.Messages() > 0 {
 			if err := a.measureQueue(reader, *section, p.after, status[restore.NameOf(section)].Loaded, now); err != nil {
 				return err
 			}

@@ -3,6 +3,7 @@ package standby
 import (
 	"errors"
 	"math"
+	"time"
 )
 
 // ManualFailback describes the steps that replace failback if a cluster runs release 0.4.0.
@@ -61,6 +62,8 @@ type Origin struct {
 type OriginCapture interface {
 	Origin() Origin
 	Overlap(queueID uint64) Overlap
+	// Retained selects the retained MQTT messages that the new primary may lack: those after both an update number and a time.
+	Retained() (number uint64, stored time.Time)
 }
 
 // Overlap says which of a queue's unreplicated messages may have been copied after all.

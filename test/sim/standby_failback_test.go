@@ -137,18 +137,11 @@ func TestFailbackSavesAStandbyWhosePrimaryHasLostMessages(t *testing.T) {
 
 func TestFailbackNamesALostRetainedMessageAndAuditsTheLinksUser(t *testing.T) {
 	withStandby(t, func(p pairTest, s *Script) {
-		retain := func(c region, payload string, topics ...string) {
-			device := connectMQTT(p.T, c.Cluster, 0, mc.Persistent(payload), "CONNACK")
-			for _, topic := range topics {
-				device.exchange(retainedPublish(topic, payload), "PUBACK #1 0x10")
-			}
-			device.Close()
-		}
-		retain(p.east, "copied", "equal", "by-east", "by-west")
+		p.retain(p.east, "copied", "equal", "by-east", "by-west")
 		p.catchUp()
 		heal := p.splitBrain(s)
-		retain(p.east, "east", "by-east", "new")
-		retain(p.west, "west", "by-west")
+		p.retain(p.east, "east", "by-east", "new")
+		p.retain(p.west, "west", "by-west")
 		heal()
 		p.check(p.east.site.AwaitRole(p.Context(), "fenced"))
 		if losses := p.requestFailback(p.east, standby.FailbackRequest{DryRun: true}).Losses; len(losses) != 1 {

@@ -48,7 +48,7 @@ func search(store *queue.RetainedStore, q *mqttstate.RetainedQuery, now uint64) 
 	var size int64
 	page.Version, page.Total = store.Version(), store.Count(q.VHost)
 	page.Next = topicfilter.Search(topics, q.Filter, q.From, searchTopics, func(topic string, e queue.RetainedEntry) bool {
-		if e.ExpiresAt != 0 && e.ExpiresAt <= now {
+		if (e.ExpiresAt != 0 && e.ExpiresAt <= now) || e.Ref.Index <= q.After {
 			return true
 		}
 		size += int64(e.Size)

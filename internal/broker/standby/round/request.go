@@ -101,6 +101,8 @@ type Header struct {
 	Recovered   []uint64 `json:"recovered,omitempty"`   // the queues that a forced recovery since Ask.RecoveryEpochs has affected
 	PassedOn    []uint64 `json:"passed_on,omitempty"`   // in a partial round; see Cut.PassedOn
 	Rerouted    bool     `json:"rerouted,omitempty"`    // a route may have been removed since Ask.Since, even one that no round has copied
+
+	RetainedIndex uint64 `json:"retained_index,omitempty"` // the next pair.Progress.RetainedIndex if the round is completed; needs level 7
 }
 
 // End is the last frame of a request or a response.

@@ -64,14 +64,18 @@ func (c *Command) Failback(ctx context.Context, request standby.FailbackRequest,
 	primary := &remote{caller: c.Caller, fenced: &s, memory: c.Memory.Account(budget.Queries, "failback")}
 	defer primary.memory.Close()
 	if err := primary.open(ctx); err != nil {
-		return report, err
+		return report, c.explain(ctx, err)
+	}
+	for _, text := range primary.unreadable { // its positions still cover these messages
+		report.Losses = append(report.Losses, fmt.Sprintf("this cluster may have the last copy of messages that the new primary cannot read "+
+			"(%s); run doctor there, and repair the messages or give them up, which lets a fail-back bring them", standby.Printable(text)))
 	}
 	if n := c.NonDurable(ctx); n > 0 {
 		report.Losses = append(report.Losses, fmt.Sprintf("%d message(s) in this cluster's non-durable queues cannot be brought over", n))
 	}
 	t := transfer{request: request, primary: primary, report: &report}
 	if err := t.run(ctx, &backupFile{start: func() (*download, error) { return startDownload(ctx, c.API) }}); err != nil {
-		return report, err
+		return report, c.explain(ctx, err)
 	}
 	if request.DryRun {
 		report.Status, err = c.Roles.Status(ctx)
@@ -82,6 +86,14 @@ func (c *Command) Failback(ctx context.Context, request standby.FailbackRequest,
 		return report, fmt.Errorf("the new primary has all messages, but this cluster does not follow it yet: %w; then run failback again", err)
 	}
 	return report, nil
+}
+
+// explain replaces an error if a concurrent command has caused it, because its remedy would then be wrong.
+func (c *Command) explain(ctx context.Context, err error) error {
+	if s, readErr := c.Store.Current(ctx); readErr == nil && s.Role == pair.Standby {
+		return standby.Conflict("another command has made this cluster the standby meanwhile, so there is nothing left to do")
+	}
+	return err
 }
 
 func (c *Command) log(r *standby.Failback) {

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -167,5 +168,26 @@ func TestTheDefinitionsAreComparedWithinTheMemoryBudget(t *testing.T) {
 	s := newScene()
 	if _, err := s.failBack(t, standby.FailbackRequest{}); err != nil || s.reserved == 0 || s.memory.Traffic() != 0 {
 		t.Errorf("got %v, with %d bytes reserved and %d left", err, s.reserved, s.memory.Traffic())
+	}
+}
+
+func TestMessagesThatTheNewPrimaryCannotReadAreALoss(t *testing.T) {
+	for _, kind := range []string{health.MessagesUnavailable, health.EntriesUnavailable} {
+		s := newScene()
+		s.problems = []health.Problem{{Kind: health.NodeDown, Summary: "down"}, {Kind: kind, Summary: "queue 'q'"}}
+		if preview, err := s.failBack(t, standby.FailbackRequest{DryRun: true}); err != nil || len(preview.Losses) != 1 {
+			t.Errorf("%s: the preview is %+v, %v", kind, preview, err)
+		}
+		s.expectRefusal(t, standby.FailbackRequest{}, "queue 'q'", standby.FailbackRequest{AcceptLoss: true})
+	}
+}
+
+func TestAFailbackThatAnotherOneOvertakesSaysSo(t *testing.T) {
+	s := newScene()
+	s.afterLoad = func() {
+		s.fenced.primary.Role, s.primary.Peer.Role, s.primary.Peer.Generation = pair.Standby, pair.Standby, s.primary.Generation
+	}
+	if _, err := s.failBack(t, standby.FailbackRequest{}); err == nil || !strings.HasPrefix(err.Error(), "another command") {
+		t.Errorf("got %v", err)
 	}
 }

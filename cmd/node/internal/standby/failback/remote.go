@@ -43,6 +43,7 @@ type (
 		// These fields are set in the reply to an envelope without a method. CACert verifies the caller, and is nil if the pair is forgotten.
 		CACert        *string   `json:"ca_cert,omitempty"`
 		RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+		Unreadable    []string  `json:"unreadable,omitempty"` // describes messages that the new primary cannot read, but has not given up
 
 		Retained []otherRetained `json:"retained,omitempty"` // the reply to compareMethod
 	}
@@ -82,6 +83,7 @@ type remote struct {
 	// These fields are set by open.
 	ownCACert     string    // with which the new primary verifies this cluster
 	recoveryPoint time.Time // of its promotion
+	unreadable    []string
 
 	memory   *budget.Account // for both clusters' definitions
 	expected int             // the size of an export for which memory is reserved
@@ -108,6 +110,7 @@ func (r *remote) open(ctx context.Context) error {
 		return fmt.Errorf("the fail-back needs the new primary: %w", err)
 	}
 	r.ownCACert, r.recoveryPoint = r.fenced.Peer.CACert, response.RecoveryPoint // the default of follow
+	r.unreadable = response.Unreadable
 	if response.CACert != nil {
 		r.ownCACert = *response.CACert
 	}

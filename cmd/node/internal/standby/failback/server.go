@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -19,6 +21,7 @@ type Server struct {
 	Exists func(vhost, queue string) bool
 	// Retained returns a topic's retained MQTT message, or nil.
 	Retained func(ctx context.Context, vhost, topic string) (*mqttstate.Retained, error)
+	Problems func(context.Context) []health.Problem
 }
 
 // Serve handles one call, as standby.Link describes. The link's user can only append, and only while this cluster has a fenced peer,
@@ -45,6 +48,11 @@ func (s Server) Serve(ctx context.Context, request io.Reader, response standby.R
 		}
 		_, promotion, _ := p.PromotedCopy(e.Pair, e.Generation, true)
 		answer.RecoveryPoint = promotion.RecoveryPoint
+		for _, problem := range s.Problems(ctx) {
+			if (problem.Kind == health.MessagesUnavailable || problem.Kind == health.EntriesUnavailable) && len(answer.Unreadable) < maxQuoted {
+				answer.Unreadable = append(answer.Unreadable, fmt.Sprintf("%.1000s", problem.Summary))
+			}
+		}
 	case compareMethod:
 		if answer.Retained, err = s.compareRetained(ctx, from); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -22,6 +23,7 @@ type loopback struct {
 
 	api      http.HandlerFunc // if nil, the API returns the body of each request
 	retained map[string]*mqttstate.Retained
+	problems []health.Problem
 }
 
 type response struct{ bytes.Buffer }
@@ -50,6 +52,7 @@ func (l *loopback) Send(ctx context.Context, _ pair.Peer, _ string, request io.R
 	return io.NopCloser(&out), Server{
 		Store: l, API: l, Exists: func(vhost, queue string) bool { return vhost == "/" && (queue == "" || queue == "old") },
 		Retained: func(_ context.Context, _, topic string) (*mqttstate.Retained, error) { return l.retained[topic], nil },
+		Problems: func(context.Context) []health.Problem { return l.problems },
 	}.Serve(ctx, request, &out)
 }
 

@@ -59,7 +59,7 @@ func (c *copier) noteBehind(p *pair.Progress, h *round.Header) error {
 		for _, id := range ties.queues {
 			tied[c.queues.localID(id)] = true
 		}
-		c.cfg.View(func(t *topology.Topology) { addFeeders(t, tied) })
+		c.cfg.View(func(t *topology.Topology) { AddFeeders(t, tied) })
 		ties.queues = nil
 		for id := range tied {
 			ties.queues = append(ties.queues, c.queues.sourceID(id))

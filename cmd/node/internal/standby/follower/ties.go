@@ -14,9 +14,9 @@ type hop struct {
 	keyed         bool
 }
 
-// addFeeders adds the queues that can pass a message on to one of the given queues, in any number of steps. It follows dead letters and
+// AddFeeders adds the queues that can pass a message on to one of the given queues, in any number of steps. It follows dead letters and
 // delayed messages through every binding that could match. It also adds each shovel's source, wherever that shovel leads.
-func addFeeders(t *topology.Topology, queues map[queue.ID]bool) {
+func AddFeeders(t *topology.Topology, queues map[queue.ID]bool) {
 	shoveled := make(map[string]bool)
 	for _, p := range t.Parameters() {
 		if fields, is := p.Value.(map[string]any); is && p.Component == topology.ShovelComponent {

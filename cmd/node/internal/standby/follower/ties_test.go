@@ -55,7 +55,7 @@ func TestOnlyQueuesThatCanReachAnUnavailableOneWait(t *testing.T) {
 	}})
 
 	tied := map[queue.ID]bool{defined.Queue("/", "down").ID: true}
-	addFeeders(defined, tied)
+	AddFeeders(defined, tied)
 	var names []string
 	for id := range tied {
 		names = append(names, defined.QueueByID(id).Name)

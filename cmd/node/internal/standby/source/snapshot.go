@@ -180,6 +180,9 @@ func (s *snapshot) describeHistory() {
 		h.Shared += g.backlog.Shared
 		h.TieredCopied += g.started.Tiered - min(g.backlog.Tiered, g.started.Tiered)
 		h.LostRetained += g.started.LostRetained
+		if h.Confines && g.started.HasRetained { // the messages were read after the start
+			h.RetainedIndex = g.started.Index
+		}
 	}
 	for _, group := range s.down { // its history is compared when it is back
 		if copied, known := s.request.History[group]; known && !s.recovered[group] {

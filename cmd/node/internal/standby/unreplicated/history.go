@@ -48,22 +48,24 @@ func (c *Copied) LimitIfDiverged(ctx context.Context, leaders round.Groups, grou
 			return err
 		}
 	}
-	if diverged || err != nil {
-		return c.LimitToSharedHistory(ctx, leaders.PositionsAt, groups)
+	diverged = diverged || err != nil
+	if err := c.dropPositionsAhead(ctx, leaders, groups, diverged); err != nil || !diverged {
+		return err
 	}
-	return c.dropPositionsAhead(ctx, leaders, groups)
+	c.retained.Index = 0 // this cluster may have used the index again
+	return c.LimitToSharedHistory(ctx, leaders.PositionsAt, groups)
 }
 
 // dropPositionsAhead drops the positions beyond the end of their queues. Copying cannot have led there, so they prove nothing. Below
-// level 7, a forced recovery of the standby leaves such positions.
-func (c *Copied) dropPositionsAhead(ctx context.Context, leaders round.Groups, groups []uint64) error {
+// level 7, a forced recovery of the standby leaves such positions. If this cluster has gone back in time, only a later recovery epoch counts.
+func (c *Copied) dropPositionsAhead(ctx context.Context, leaders round.Groups, groups []uint64, diverged bool) error {
 	for _, group := range groups {
 		status, err := leaders.Status(ctx, group, 0)
 		if err != nil {
 			return fmt.Errorf("compare queue group %d with the new primary's copy: %w", group, err)
 		}
 		for _, own := range status.Positions {
-			if c.Positions[own.Queue].Next > own.Next {
+			if next := c.Positions[own.Queue].Next; next > own.Next && (!diverged || own.Next+queue.Distance(own.Next, next) != next) {
 				c.drop(own.Queue)
 			}
 		}

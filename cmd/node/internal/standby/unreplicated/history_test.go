@@ -48,6 +48,15 @@ func TestAPositionBeyondTheEndOfItsQueueIsDropped(t *testing.T) {
 	}
 }
 
+func TestAClusterThatHasGoneBackDropsOnlyPositionsInALaterEpoch(t *testing.T) {
+	copied := Copied{Positions: map[queue.ID]queue.Position{1: {Next: 40}, 2: {Next: 1<<44 | 11}}, history: map[uint64]lineage.Point{2: {Index: 5}}}
+	groups := &electingGroups{last: 4}
+	err := copied.LimitIfDiverged(t.Context(), groups, []uint64{2}, []uint64{2}, false)
+	if err != nil || !groups.limited || len(copied.Positions) != 1 || copied.Positions[1].Next != 40 {
+		t.Errorf("got %+v, %v; want only the position of queue 1", copied.Positions, err)
+	}
+}
+
 func TestAGroupThatDoesNotRespondNeverDuplicatesAMovedQueue(t *testing.T) {
 	for name, c := range map[string]struct {
 		down           time.Duration

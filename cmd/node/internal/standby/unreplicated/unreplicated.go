@@ -47,6 +47,12 @@ const (
 	intact     = 1 << 62 // the primary has lost nothing of request.Copy
 )
 
+// retainedCopy follows the history, in JSON. Release 0.5.0 neither sends nor reads it.
+type retainedCopy struct {
+	Index uint64 `json:"index,omitempty"` // see pair.Promotion.RetainedIndex
+	Lost  bool   `json:"lost,omitempty"`  // the new primary may have lost any retained message
+}
+
 // The response is a header and its positions, in little-endian byte order.
 type (
 	header struct {
@@ -90,6 +96,10 @@ type Server struct {
 	Moves func(context.Context) (map[queue.ID]uint64, error)
 	// Defined reports whether a queue is in this node's definitions.
 	Defined func(queue.ID) bool
+	// Feeders returns the queues that may have passed a copied message on to a queue that has lost messages, given the groups' positions.
+	Feeders func([]round.QueuePosition) map[queue.ID]bool
+	// LostRetained reports whether this cluster may have lost retained MQTT messages.
+	LostRetained func(context.Context) (bool, error)
 }
 
 // Serve handles one call, as standby.Link describes.
@@ -106,13 +116,17 @@ func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Resp
 		return err
 	}
 	h := header{promotion.RecoveryPoint.UnixMilli(), uint64(len(positions))}
+	retained := retainedCopy{Index: promotion.RetainedIndex}
 	if r.History && len(promotion.History) > 0 {
 		h.Positions |= hasHistory
+		if retained.Lost, err = s.LostRetained(ctx); err != nil {
+			return fmt.Errorf("read the state of the retained MQTT messages: %w", err)
+		}
 	}
 	// The caller detects a response that breaks off, so write errors need no report.
 	if binary.Write(response, binary.LittleEndian, h) == nil && binary.Write(response, binary.LittleEndian, positions) == nil &&
 		h.Positions&hasHistory != 0 {
-		_ = json.NewEncoder(response).Encode(promotion.History)
+		_, _ = json.NewEncoder(response).Encode(promotion.History), json.NewEncoder(response).Encode(retained)
 	}
 	return nil
 }
@@ -147,7 +161,11 @@ func (s Server) positions(ctx context.Context, r request) (positions []position,
 	if err != nil {
 		return nil, pair.Promotion{}, err
 	}
+	feeders := s.Feeders(found)
 	for _, q := range found {
+		if feeders[q.Queue] {
+			q.Position = queue.Position{}
+		}
 		// A lower ID belongs to a queue from before the copy. A group can have an undefined queue if the meta group has gone back in time.
 		// A held copy has numbers that the old primary may have used again since its forced recovery.
 		if id := int64(q.Queue) - shift; id > 0 && s.Defined(q.Queue) && !slices.Contains(promotion.Held, uint64(id)) {
@@ -198,6 +216,7 @@ type Copied struct {
 	// NothingToSave is set if the cluster was fenced as a standby, and its primary has confirmed that it has lost nothing of that copy.
 	NothingToSave bool
 
+	retained    retainedCopy
 	history     map[uint64]lineage.Point     // see pair.Promotion
 	dispensable map[uint64]bool              // see ExcuseEmptyGroups
 	lowered     uint64                       // the sum of the lowered positions, plus 1 for each dropped one
@@ -208,6 +227,18 @@ type Copied struct {
 func (c *Copied) drop(id queue.ID) {
 	delete(c.Positions, id)
 	c.lowered++
+}
+
+// Retained selects the retained MQTT messages that the new primary may lack: those after an index in this cluster's log, and after a time.
+func (c *Copied) Retained() (index uint64, stored time.Time) {
+	const clockMargin = time.Minute // allows for the difference between the clocks of two clusters
+	switch {
+	case c.retained.Lost:
+		return 0, time.Time{}
+	case c.retained.Index > 0:
+		return c.retained.Index, time.Time{}
+	}
+	return 0, c.RecoveryPoint.Add(-clockMargin)
 }
 
 // Ask returns the positions that the new primary reports for the given queues of this fenced cluster. It serves both backup --unreplicated
@@ -281,7 +312,14 @@ func decode(r io.Reader, queues []queue.ID) (Copied, error) {
 		}
 	}
 	if withHistory {
-		if err := json.NewDecoder(io.LimitReader(r, maxHistoryBytes)).Decode(&copied.history); err != nil {
+		values := json.NewDecoder(io.LimitReader(r, maxHistoryBytes))
+		err := values.Decode(&copied.history)
+		if err == nil {
+			if err = values.Decode(&copied.retained); err == io.EOF { // the link reports a response that breaks off differently
+				err = nil
+			}
+		}
+		if err != nil {
 			return Copied{}, fmt.Errorf("read the response: %w", err)
 		}
 	}

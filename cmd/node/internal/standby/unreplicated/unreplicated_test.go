@@ -40,6 +40,7 @@ type world struct {
 	// The state of the primary.
 	more      []round.QueuePosition // in every group
 	undefined queue.ID
+	feeder    queue.ID
 	epochs    map[uint64]uint64
 	metaEpoch uint64
 	last      map[uint64]uint64 // the last index of each group
@@ -71,6 +72,8 @@ func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte)
 	server := Server{Store: &w.primary, Groups: w, Meta: w, RecoveryEpochs: func() map[uint64]uint64 { return maps.Clone(w.epochs) }}
 	server.Unlisted = func() (map[uint64]uint64, []uint64) { return maps.Collect(maps.All(w.removed)), nil }
 	server.Moves = func(context.Context) (map[queue.ID]uint64, error) { return map[queue.ID]uint64{11: w.moves}, nil }
+	server.Feeders = func([]round.QueuePosition) map[queue.ID]bool { return map[queue.ID]bool{w.feeder: true} }
+	server.LostRetained = func(context.Context) (bool, error) { return w.status.LostRetained > 0, nil }
 	server.Defined = func(id queue.ID) bool { return id != w.undefined }
 	if err := server.Serve(ctx, bytes.NewReader(request), &out); err != nil {
 		return nil, err
@@ -96,6 +99,38 @@ func TestOnlyPositionsThatTheNewPrimaryCanVouchForCount(t *testing.T) {
 	got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1, 2, 3})
 	if want := (map[queue.ID]queue.Position{3: {Next: 3, Scheduled: 2, DeadLetter: 8}}); err != nil || !reflect.DeepEqual(got.Positions, want) {
 		t.Errorf("got %+v, %v; want %+v", got.Positions, err, want)
+	}
+}
+
+func TestAQueueThatFeedsALostOneHasNoPosition(t *testing.T) {
+	w := newWorld()
+	w.feeder = 12
+	if got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{2, 3}); err != nil || len(got.Positions) != 1 || got.Positions[3].Next != 3 {
+		t.Errorf("got %+v, %v; want only the position of queue 3", got.Positions, err)
+	}
+}
+
+func TestRetainedMessagesAreSelectedByIndexOnlyIfBothClustersAreIntact(t *testing.T) {
+	byTime := time.UnixMilli(5000).Add(-time.Minute)
+	for name, c := range map[string]struct {
+		change func(*world)
+		last   uint64 // of the fenced cluster's log
+		index  uint64
+		stored time.Time
+	}{
+		"intact":                    {func(*world) {}, 5, 4, time.Time{}},
+		"the new primary has lost":  {func(w *world) { w.status.LostRetained = 1 }, 5, 0, time.Time{}},
+		"the old primary went back": {func(*world) {}, 3, 0, byTime},
+		"release 0.5.0":             {func(w *world) { w.lostBytes = len(`{"index":4}` + "\n") }, 5, 0, byTime},
+	} {
+		w := newWorld()
+		w.primary.Promotion.History, w.primary.Promotion.RetainedIndex = map[uint64]lineage.Point{1: {Index: 5}}, 4
+		c.change(w)
+		got, err := Ask(t.Context(), &w.fenced, w, nil)
+		err = errors.Join(err, got.LimitIfDiverged(t.Context(), &electingGroups{last: c.last}, nil, []uint64{1}, false))
+		if index, stored := got.Retained(); err != nil || index != c.index || !stored.Equal(c.stored) {
+			t.Errorf("%s: got the index %d and the time %v, %v", name, index, stored, err)
+		}
 	}
 }
 
