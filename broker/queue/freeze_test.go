@@ -163,8 +163,8 @@ func TestAQueueThatHasLostCopiedMessagesClaimsNone(t *testing.T) {
 			if p, ok := f.state.Queue(1).PromotedPosition(); !ok || (p.Next == 0) != (l == level.Seventh) {
 				t.Errorf("%s at level %d: position %+v, %v", name, l, p, ok)
 			}
-			if f.state.HasLost(1) != (name != "a forced recovery") {
-				t.Errorf("%s at level %d: HasLost is %t", name, l, f.state.HasLost(1))
+			if HasLost(f.state, 1) != (name != "a forced recovery") {
+				t.Errorf("%s at level %d: HasLost is %t", name, l, HasLost(f.state, 1))
 			}
 		}
 	}

@@ -34,15 +34,15 @@ func (MarkLost) Level() uint64 { return level.Sixth }
 // LostQueues returns the number of queues that have lost messages which a standby would keep.
 func (s *State) LostQueues() (n int) {
 	for id := range s.losses {
-		if s.HasLost(id) {
+		if HasLost(s, id) {
 			n++
 		}
 	}
 	return n
 }
 
-// HasLost reports whether LostQueues counts a queue.
-func (s *State) HasLost(id ID) bool {
+// HasLost reports whether State.LostQueues counts a queue.
+func HasLost(s *State, id ID) bool {
 	q, l := s.queues[id], s.losses[id]
 	return q != nil && (q.retainedFrom(l) < q.First() || len(slices.Concat(l.ranges[:]...)) > 0 || q.hasGap(l))
 }

@@ -98,7 +98,7 @@ func (b *builder) positionsHandler(groups round.Groups) func(context.Context, io
 	m := b.cluster.Meta
 	return unreplicated.Server{
 		Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves, Defined: b.isDefined,
-		Empty: groupUses{m}.empty, Unlisted: groupUses{m}.unlisted, Feeders: b.feedersOfLosses,
+		Empty: groupUses{m}.empty, Unlisted: groupUses{m}.unlisted, Feeders: groupUses{m}.feedersOfLosses,
 		LostRetained: func(ctx context.Context) (bool, error) {
 			var group uint64
 			if m.MQTT().Read(func(s *mqttstate.State) { group = s.RetainedGroup() }); group == 0 {
@@ -111,12 +111,12 @@ func (b *builder) positionsHandler(groups round.Groups) func(context.Context, io
 }
 
 // feedersOfLosses implements unreplicated.Server.Feeders. A queue that a forced recovery has re-created has no position at all.
-func (b *builder) feedersOfLosses(positions []round.QueuePosition) map[queue.ID]bool {
-	lost, epochs := make(map[queue.ID]bool), b.recoveryEpochs()
-	b.cluster.Meta.View(func(t *topology.Topology) {
-		for group, epoch := range epochs {
-			for _, q := range t.QueuesIn(group) {
-				lost[q.ID] = epoch > 0
+func (u groupUses) feedersOfLosses(positions []round.QueuePosition) map[queue.ID]bool {
+	lost, groups := make(map[queue.ID]bool), u.m.Groups()
+	u.m.View(func(t *topology.Topology) {
+		for _, g := range groups {
+			for _, q := range t.QueuesIn(g.ID) {
+				lost[q.ID] = g.Life > 0
 			}
 		}
 		for _, p := range positions {

@@ -171,3 +171,34 @@ func TestFailbackBringsTheRetainedMessagesThatTheNewPrimaryHasLost(t *testing.T)
 		p.expectRetained(p.west, "a b")
 	})
 }
+
+func TestFailbackBringsWhatARevertedStandbyHasLost(t *testing.T) {
+	for _, reverted := range []string{"disk", "meta group"} {
+		t.Run(reverted, func(t *testing.T) {
+			withSingleNodes(t, func(p pairTest) {
+				s, west := p.east.client(), p.west.Machines[0]
+				s.fillQueue("orders", nil, "1")
+				p.retain(p.east, "first", "a")
+				p.follow()
+				early := p.west.copyAllDisks()
+				s.fillQueue("orders", nil, "2")
+				s.fillQueue("late", nil, "3")
+				p.retain(p.east, "second", "b")
+				time.Sleep(2 * time.Minute)
+				heal := p.cutLink()
+				if reverted == "disk" {
+					west.Kill()
+					west.replaceDisk(early[west])
+				} else {
+					p.west.revertMeta(p.T, early)
+				}
+				p.check(p.awaitWhole())
+				p.promote()
+				p.failBack(heal)
+				p.expectQueue(p.west, "orders", "1 2")
+				p.expectQueue(p.west, "late", "3")
+				p.expectRetained(p.west, "a b")
+			})
+		})
+	}
+}

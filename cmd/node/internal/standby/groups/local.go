@@ -131,7 +131,7 @@ func (l *local) promoted(ctx context.Context, group uint64) (list []round.QueueP
 	r.Locked(func(s *queue.State) {
 		add := func(id queue.ID, q *queue.Queue) {
 			if p, ok := q.PromotedPosition(); ok {
-				if s.HasLost(id) { // the loss has not withdrawn the position if it was below level 7, or before the group froze
+				if queue.HasLost(s, id) { // the loss has not withdrawn the position if it was below level 7, or before the group froze
 					p = queue.Position{}
 				}
 				list = append(list, round.QueuePosition{Queue: id, Position: p})
