@@ -25,6 +25,9 @@ type features struct {
 	node  *cluster.Node
 	vhost string
 	level uint64 // the level at which the data is written; at least 3
+
+	// withoutRounds, if set, runs a function while the node's standby copies nothing.
+	withoutRounds func(func())
 }
 
 func (f fixture) features(t *testing.T, n *cluster.Node, clusterLevel uint64) features {

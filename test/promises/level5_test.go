@@ -43,7 +43,11 @@ func (f features) writeLevel5() {
 	for _, line := range level5Definitions {
 		f.api(line)
 	}
-	f.writeStream(tieredStream)
+	if f.withoutRounds == nil {
+		f.writeStream(tieredStream)
+	} else { // a primary before 0.6.0 sends the right size only for a whole segment
+		f.withoutRounds(func() { f.writeStream(tieredStream) })
+	}
 	streams := f.connectStream()
 	defer streams.conn.Close()
 	streams.do(sc.DeleteSuperStream, "deleted")

@@ -112,6 +112,22 @@ func (p *pair) publish() {
 	}
 }
 
+// writeFeatures writes a set of all features on the primary.
+func (p *pair) writeFeatures(ctx context.Context, name fixture) {
+	f := name.features(p.t, p.primary.node, p.primary.runs.level)
+	f.withoutRounds = func(write func()) {
+		for _, n := range p.standby.Nodes {
+			check(p.t, n.Kill())
+		}
+		write()
+		for _, n := range p.standby.Nodes {
+			check(p.t, n.Start())
+		}
+		check(p.t, p.standby.AwaitWhole(ctx))
+	}
+	f.write(p.primary.runs)
+}
+
 // expectCopying adds and removes messages and declares a queue on the primary, and waits until the standby has these changes.
 func (p *pair) expectCopying() {
 	p.t.Helper()

@@ -90,11 +90,11 @@ func standbyFirst(ctx context.Context, p *pair, current build) {
 	const byRelease, byCurrent fixture = "released", "current"
 	t, released := p.t, p.primary.runs
 	finishLoad := p.startLoad(ctx)
-	byRelease.features(t, p.primary.node, released.level).write(released)
+	p.writeFeatures(ctx, byRelease)
 	p.expectCopying()
 	check(t, p.standby.node.Kill()) // so that the current build replays the release's log of the copy
 	p.standby.upgradeTo(ctx, current)
-	byCurrent.features(t, p.primary.node, released.level).write(released)
+	p.writeFeatures(ctx, byCurrent)
 	p.expectCopying()
 	p.primary.upgradeTo(ctx, current)
 	p.expectCopying()
