@@ -76,7 +76,7 @@ func (f *Families) limits(n *Node) {
 	f.Gauge("rabbitmq_process_max_fds", "Limit on open file descriptors.", float64(n.MaxFiles))
 	f.Gauge("rabbitmq_resident_memory_limit_bytes", "Memory alarm threshold. Publishers are blocked when memory use exceeds it.", float64(n.MemoryLimit))
 	f.Gauge("rabbitmq_disk_space_available_limit_bytes",
-		"Disk alarm threshold. Publishers are blocked when free disk space falls below it.", float64(n.DiskFreeLimit))
+		"Disk alarm threshold. Publishers are blocked when free disk space falls below it, or earlier on a node with tiered streams.", float64(n.DiskFreeLimit))
 	f.Gauge("rabbitmq_erlang_uptime_seconds", "Node uptime.", time.Since(n.Started).Seconds())
 }
 

@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -185,6 +186,29 @@ func TestHeadersLimitTheSizeOfASegment(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAFetchStopsWhenOtherWritersTakeItsSpace(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, ps, l := archived(t, 0, 1, three...)
+		id, p := fileOf(l, 0), without(ps, l)[0]
+		var checks atomic.Int64
+		var freed atomic.Bool
+		p.host.cfg.Streams.CheckSpace = func(int64) error {
+			if checks.Add(1) > 1 && !freed.Load() {
+				return errNoRoom
+			}
+			return nil
+		}
+		flipBit(t, p, id, inMessage(4))
+		notice(t, p, id)
+		time.Sleep(time.Minute)
+		if p.host.archives.Files.Has(id) || !p.host.LacksSpaceForFiles() {
+			t.Fatal("the fetch has continued without space")
+		}
+		freed.Store(true)
+		await(t, "the repair", 5*time.Minute, func() bool { return p.host.archives.Files.Has(id) })
+	})
 }
 
 func TestStalledSegmentsDoNotStopOtherStreams(t *testing.T) {

@@ -57,7 +57,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.health = health.New(health.Config{
 		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view, Host: b.cluster.Host, Paused: b.pauser.Reason,
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
-		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
+		CaughtUp: func(ctx context.Context) bool { return b.management.CaughtUp(ctx) }, Tiering: b.tiering,
 		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, Certificates: b.certificateHealth(),
 		ObjectStore: b.objectStore, Claim: b.claim, Reverts: b.cluster.Reverts, Orphans: b.cluster.Engines.Orphans, ReplacedData: b.keptData,
 		Links: b.peerLinks, Throttling: b.slowNodes.Throttling, Outages: b.slowNodes.Outages, OpenFileLimit: b.cfg.openFileLimit, GoneAddresses: b.addresses.Gone,

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -137,9 +138,11 @@ func (b *builder) assembleHost() (err error) {
 		Streams: group.StreamConfig{
 			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,
 			CheckSpace: b.cluster.Alarms.CheckHeadroom, CheckTieringSpace: b.tiering.CheckSpace, Memory: b.memory.Budget,
-			BlockedByDisk: func(id uint64) bool {
-				reason, _, blocked := b.cluster.Alarms.BlockedOn(b.cluster.Self.Node, b.view.Replicas(id))
-				return blocked && reason != alarm.Memory.Reason()
+			DiskAlarms: func(id uint64) (alarmed, blocked bool) {
+				alarms, replicas := b.cluster.Alarms, b.view.Replicas(id)
+				reason, _, blocked := alarms.BlockedOn(b.cluster.Self.Node, replicas)
+				blocked = blocked && reason != alarm.Memory.Reason()
+				return blocked || slices.ContainsFunc(replicas, func(node string) bool { return alarms.PeerAlarms(node)&alarm.Disk != 0 }), blocked
 			},
 			Objects: b.objects(), ClusterID: func() string { return b.cluster.Meta.Status().ClusterID }, CheckOwner: checkOwner, Arguments: b.queueArguments,
 			KeepObjects:     func() bool { return !b.claim.KeepUntil().IsZero() },

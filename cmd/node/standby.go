@@ -144,11 +144,7 @@ func (c pairedCluster) lostQueues(ctx context.Context) (queues int, err error) {
 	return queues, nil
 }
 
-// diskShortage returns how far this node's free disk space is below its limit.
-func (b *builder) diskShortage() uint64 {
-	s := b.cluster.Alarms.Status()
-	return s.DiskFreeLimit - min(s.DiskFree, s.DiskFreeLimit)
-}
+func (b *builder) diskShortage() uint64 { return b.tiering.Lacking(b.cluster.Alarms.Status()) }
 
 func (b *builder) isDefined(id queue.ID) (defined bool) {
 	b.definitions.View(func(t *topology.Topology) { defined = t.QueueByID(id) != nil })

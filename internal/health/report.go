@@ -68,6 +68,9 @@ type DiskUse struct {
 	Queues  uint64 `json:"queues"`
 	Streams uint64 `json:"streams"` // that are not tiered
 	Tiered  uint64 `json:"tiered"`
+
+	Reserved uint64 `json:"reserved"` // the free space above the disk limit that the next files of tiered streams need
+	Lacking  uint64 `json:"lacking"`  // the space that must be freed to reach the limit and Reserved
 }
 
 // Revert is one sign that a disk has gone back in time.

@@ -41,6 +41,11 @@ func (d tightDisk) DiskFree() (uint64, error) {
 
 // onTightDisks runs f in a cluster in which all streams are tiered.
 func onTightDisks(t *testing.T, nodes int, limit string, f func(c tieredCluster)) {
+	onSomeTightDisks(t, nodes, nodes, limit, f)
+}
+
+// onSomeTightDisks is like onTightDisks, but only the last nodes have a tight disk.
+func onSomeTightDisks(t *testing.T, nodes, tight int, limit string, f func(c tieredCluster)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		diskLimit, err := alarm.ParseDiskFreeLimit(limit)
@@ -53,7 +58,7 @@ func onTightDisks(t *testing.T, nodes int, limit string, f func(c tieredCluster)
 		withObjectStore(newObjectStore(*seed), func(cfg *node.Config) {
 			cfg.DiskFreeLimit, cfg.MaxMessageBytes = diskLimit, segmentBytes/2
 			cfg.World.SegmentLimits = group.SegmentLimits{Bytes: tightFileBytes, MinBytes: tightBodyBytes}
-			for _, m := range c.Machines {
+			for _, m := range c.Machines[nodes-tight:] {
 				if m.Name == cfg.Name {
 					cfg.World.Resources = func(...string) alarm.Resources { return tightDisk{machine: m} }
 				}
@@ -114,6 +119,31 @@ func TestTieringEndsADiskAlarmThatManyShortStreamsCause(t *testing.T) {
 			onTightDisks(t, nodes, "1", func(c tieredCluster) { c.fillStreams(tightDiskBytes/tightFileBytes+2, nil) })
 		})
 	}
+}
+
+// The alarm blocks no publisher, and the streams are too short for regular segment files.
+func TestTieringEndsTheDiskAlarmOfOneReplica(t *testing.T) {
+	onSomeTightDisks(t, 3, 1, "1", func(c tieredCluster) {
+		p := c.Publisher("p", c.Machines[0])
+		defer p.Abort()
+		alarmed := func() bool {
+			return strings.Contains(c.Machines[2].request(http.MethodGet, "/api/nodes", "").Body.String(), `"disk_free_alarm":true`)
+		}
+		for i := 0; !alarmed(); i++ {
+			name := fmt.Sprint("s", i)
+			p.Must(&wire.QueueDeclare{Queue: name, Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})
+			for range tightFileBytes / 2 / tightBodyBytes {
+				p.PublishTo(name, strings.Repeat("x", tightBodyBytes))
+			}
+			p.AwaitConfirms(time.Minute)
+			time.Sleep(2 * time.Second)
+		}
+		c.awaitReport(c.Machines[0], "/api/warren/stuck", "above its disk limit for the next files of tiered streams")
+		c.Await(3*time.Minute, "the alarm ends", func() bool {
+			time.Sleep(time.Second)
+			return !alarmed()
+		})
+	})
 }
 
 func TestATieredStreamThatIsLargerThanTheDiskIsRestored(t *testing.T) {

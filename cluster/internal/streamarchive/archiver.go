@@ -109,8 +109,7 @@ func (ar *archiver) run(ctx context.Context) {
 // pass starts and stops the commits of pending segments, and returns the commands that close the segments that are due.
 func (ar *archiver) pass(ctx context.Context) (closes []queue.Command) {
 	now, free := ar.archive.node.cfg.Clock.Now(), MaxPending
-	blockedByDisk := ar.archive.node.cfg.Storage.BlockedByDisk
-	blocked := blockedByDisk != nil && blockedByDisk(ar.archive.ID)
+	alarmed, blocked := ar.archive.node.cfg.Storage.DiskAlarms(ar.archive.ID)
 	var boundaries []boundary
 	ar.archive.group.Locked(func(s *queue.State) {
 		ar.noteAged(now)
@@ -131,7 +130,7 @@ func (ar *archiver) pass(ctx context.Context) (closes []queue.Command) {
 			delete(ar.aging, id)
 			q, b := s.Queue(id), boundary{CloseSegment: queue.CloseSegment{Queue: id}}
 			commits := len(ar.commits)
-			if c, due := ar.inspect(ctx, q, now, blocked); due {
+			if c, due := ar.inspect(ctx, q, now, alarmed, blocked); due {
 				b.CloseSegment, b.due = c, true
 			}
 			if b.due || len(ar.commits) > commits {
@@ -184,7 +183,7 @@ func (ar *archiver) wakeAt(t time.Time) {
 }
 
 // inspect takes the next step for one stream, which may have been deleted. The caller holds the state lock.
-func (ar *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time, blocked bool) (c queue.CloseSegment, due bool) {
+func (ar *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time, alarmed, blocked bool) (c queue.CloseSegment, due bool) {
 	if q == nil {
 		return c, false
 	}
@@ -204,11 +203,13 @@ func (ar *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time, 
 	}
 	l := &ar.archive.node.cfg.Storage.Limits
 	_, _, archived := q.Archived()
-	inLog, size, tiered := q.Bytes()-archived, l.Bytes, q.Settings().Local.Set()
+	inLog, size, age, tiered := q.Bytes()-archived, l.Bytes, l.Age, q.Settings().Local.Set()
 	if tiered && blocked { // no publisher can fill the segment before its upload has ended the alarm
 		size = min(size, max(inLog, l.MinBytes))
+	} else if tiered && alarmed { // unlike a lower size, a lower age cannot flood the store with files while a follower stays full
+		age = min(age, time.Minute)
 	}
-	c, due = q.NextBoundary(queue.SegmentLimits{Bytes: size, MinBytes: max(l.MinBytes, inLog/backlogShare), Runs: l.Runs, Age: l.Age}, now)
+	c, due = q.NextBoundary(queue.SegmentLimits{Bytes: size, MinBytes: max(l.MinBytes, inLog/backlogShare), Runs: l.Runs, Age: age}, now)
 	if due || inLog < l.MinBytes {
 		return c, due
 	}

@@ -27,9 +27,9 @@ type StorageConfig struct {
 	CheckSpace func(bytes int64) error
 	// CheckTieringSpace replaces CheckSpace for the files whose upload frees space. It lets them use space below the disk limit.
 	CheckTieringSpace func(bytes int64) error
-	// BlockedByDisk reports whether disk alarms block the publishers of a group that this node leads. Nil means never.
-	BlockedByDisk func(group uint64) bool
-	Memory        *budget.Budget // the budget for large messages that are being copied; nil means unlimited
+	// DiskAlarms reports whether any replica of a group that this node leads has a disk alarm, and whether one blocks its publishers.
+	DiskAlarms func(group uint64) (alarmed, blocked bool) // nil means never
+	Memory     *budget.Budget                             // the budget for large messages that are being copied; nil means unlimited
 
 	Objects   objectstore.Store // the store for offloaded segments; nil if the node has none
 	ClusterID func() string     // the cluster's current ID, or "" while it is unknown; required with Objects
@@ -104,6 +104,9 @@ func Open(cfg Config) (n *Node, err error) {
 	c.Limits = c.Limits.withDefaults()
 	if c.CheckSpace == nil {
 		c.CheckSpace = func(int64) error { return nil }
+	}
+	if c.DiskAlarms == nil {
+		c.DiskAlarms = func(uint64) (bool, bool) { return false, false }
 	}
 	if c.FS != nil {
 		n.Files, err = streamfile.Open(c.FS, c.Dir, streamfile.Config{OnDamage: n.segmentDamaged})

@@ -412,17 +412,22 @@ func (r *Repairer) fetch(ctx context.Context, m *missingSegment, sources []strin
 
 func (r *Repairer) fetchFrom(ctx context.Context, m *missingSegment, node string) (err error) {
 	n := r.archive.node
-	if err := checkFileSpace(r.archive, m.Queue, r.archive.Tiering(false).DueBytes > 0, int64(m.Size), 0); err != nil { // only a leader uploads
-		return err
-	}
 	d, err := r.files.Download(m.id)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
+	forUpload := r.archive.Tiering(false).DueBytes > 0 // only a leader uploads
+	checkSpace := func() error { return checkFileSpace(r.archive, m.Queue, forUpload, int64(m.Size)-d.Offset(), 0) }
+	if err := checkSpace(); err != nil {
+		return err
+	}
 	err = r.archive.receive(ctx, node, m.id, d.Offset(), int64(m.Size)-d.Offset(), func(data []byte) error {
 		if !m.givenUp && !r.archive.needsFile(&m.Segment) {
 			return errSegmentRemoved
+		}
+		if err := checkSpace(); err != nil { // other groups fetch at the same time
+			return err
 		}
 		return d.Append(data)
 	})

@@ -71,11 +71,14 @@ func (c *Cluster) explainDiskUse(f *Finding, use health.DiskUse) {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("It stores %.1f MiB of messages in queues, %.1f MiB in tiered streams, and %.1f MiB in other streams.",
 			float64(use.Queues)/(1<<20), float64(use.Tiered)/(1<<20), float64(use.Streams)/(1<<20)))
 	}
+	if use.Reserved > 0 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It needs %.1f MiB above its disk limit for the next files of tiered streams.", float64(use.Reserved)/(1<<20)))
+	}
 	stuck := slices.IndexFunc(c.Health.Problems, func(p health.Problem) bool {
 		return len(p.Groups) > 0 && slices.Contains(stopsTiering, p.Kind)
 	})
 	switch {
-	case most == 0: // unknown, or other files fill the disk
+	case most < max(use.Lacking, 1<<20): // unknown, or too few to end the alarm
 		f.Remedy = "Give the node more disk space, or find what fills it: queues, streams or other files."
 	case most == use.Queues:
 		f.Remedy = "Consume or purge messages, or give the node more disk space."

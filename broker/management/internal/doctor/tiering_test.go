@@ -104,6 +104,7 @@ func TestLeftoverObjectsAreNotedWithoutChangingTheVerdict(t *testing.T) {
 }
 
 func TestTheRemedyForADiskAlarmFitsWhatHoldsTheSpace(t *testing.T) {
+	const many = 9 << 20
 	failing := []health.Problem{{Kind: health.StoreFailing, Groups: []uint64{4}}}
 	for _, tc := range []struct {
 		use      health.DiskUse
@@ -111,10 +112,14 @@ func TestTheRemedyForADiskAlarmFitsWhatHoldsTheSpace(t *testing.T) {
 		want     string
 	}{
 		{health.DiskUse{}, nil, "find what fills it"},
-		{health.DiskUse{Queues: 9, Streams: 1, Tiered: 1}, failing, "Consume or purge"},
-		{health.DiskUse{Queues: 1, Streams: 9, Tiered: 1}, failing, "shorter retention also frees space, but discards"},
-		{health.DiskUse{Queues: 1, Streams: 1, Tiered: 9}, failing, "Resolve the finding object_store_failing"},
-		{health.DiskUse{Queues: 1, Streams: 1, Tiered: 9}, nil, "local-max-length-bytes"},
+		{health.DiskUse{Queues: 1000}, nil, "find what fills it"},
+		{health.DiskUse{Queues: many, Lacking: 2 * many}, nil, "find what fills it"},
+		{health.DiskUse{Streams: many, Lacking: 2 * many}, nil, "find what fills it"},
+		{health.DiskUse{Tiered: many, Reserved: many, Lacking: 1}, nil, "It needs 9.0 MiB above its disk limit"},
+		{health.DiskUse{Queues: many, Streams: 1, Tiered: 1}, failing, "Consume or purge"},
+		{health.DiskUse{Queues: 1, Streams: many, Tiered: 1}, failing, "shorter retention also frees space, but discards"},
+		{health.DiskUse{Queues: 1, Streams: 1, Tiered: many}, failing, "Resolve the finding object_store_failing"},
+		{health.DiskUse{Queues: 1, Streams: 1, Tiered: many}, nil, "local-max-length-bytes"},
 	} {
 		f := Facts{Blocked: []Client{{Reason: "low on disk"}}, Cluster: Cluster{Health: *health.Assess(&health.Facts{Nodes: []health.NodeFacts{{
 			Name: "n1", Contact: health.Responded, Report: &health.Report{DiskAlarm: true, DiskUse: tc.use, ObjectStore: new(health.ObjectStore)},
@@ -123,11 +128,11 @@ func TestTheRemedyForADiskAlarmFitsWhatHoldsTheSpace(t *testing.T) {
 			p.Node = "n1"
 			f.Cluster.Health.Problems = append(f.Cluster.Health.Problems, p)
 		}
-		var remedies string
+		var evidence, remedies string
 		for _, finding := range Diagnose(&f).Findings {
-			remedies += finding.Remedy + "\n"
+			evidence, remedies = evidence+strings.Join(finding.Evidence, " "), remedies+finding.Remedy+"\n"
 		}
-		if !strings.Contains(remedies, tc.want) || strings.Contains(remedies, "Consume") != (tc.use.Queues == 9) {
+		if !strings.Contains(evidence+remedies, tc.want) || strings.Contains(remedies, "Consume") != (tc.want == "Consume or purge") {
 			t.Errorf("with %+v, the remedies are:\n%s", tc.use, remedies)
 		}
 	}

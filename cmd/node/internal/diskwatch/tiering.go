@@ -24,23 +24,26 @@ type Tiering struct {
 	Limits    group.SegmentLimits
 	LogNeeds  int64 // see log.Log.Needs
 
-	short atomic.Bool
+	short    atomic.Bool
+	reserved atomic.Uint64
 }
 
 // Run raises the disk alarm, through Shortage, while tiered streams lack space above the disk limit. That includes a limit of 0.
 func (t *Tiering) Run(ctx context.Context, alarms *alarm.Alarms, host *group.Host) error {
 	var use health.DiskUse
-	var copies int64
+	var tiered bool
 	for pause, surveyedAt := time.Duration(0), uint64(0); wait.Sleep(ctx, pause); {
 		if free, err := t.Resources.DiskFree(); err == nil && (free != surveyedAt || t.short.Load()) { // spares an idle node the survey
-			use, copies = Survey(host, t.Limits)
+			use, tiered = t.survey(host)
+			t.reserved.Store(use.Reserved)
 			surveyedAt = free
 		}
+		copies := int64(use.Reserved)
 		short := use.Tiered > 0 && alarms.CheckHeadroom(copies) != nil
 		if t.short.Swap(short) != short {
 			alarms.Measure()
 		}
-		if pause = time.Second; !short && alarms.CheckHeadroom(copies+nearBytes) != nil {
+		if pause = time.Second; tiered && !short && alarms.CheckHeadroom(copies+nearBytes) != nil {
 			pause = nearInterval
 		}
 	}
@@ -56,11 +59,24 @@ func (t *Tiering) CheckSpace(bytes int64) error {
 	return nil
 }
 
-// Survey sums the messages on this node's disk. It also returns the space for the next two files of each tiered stream. The files of all
+// Lacking returns how far the free disk space is below the sum of the disk limit and the space for the next files.
+func (t *Tiering) Lacking(s alarm.Status) uint64 {
+	needed := s.DiskFreeLimit + t.reserved.Load()
+	return needed - min(s.DiskFree, needed)
+}
+
+// Explain returns the evidence for a disk alarm. A node without an object store reserves nothing, because it does not call Run.
+func (t *Tiering) Explain(host *group.Host, s alarm.Status) health.DiskUse {
+	use, _ := t.survey(host)
+	use.Reserved, use.Lacking = t.reserved.Load(), t.Lacking(s)
+	return use
+}
+
+// survey sums the messages on this node's disk, and the space for the next two files of each tiered stream. The files of all
 // streams must fit at once, or each replica could fill its disk with different ones, of which none has a majority.
-func Survey(host *group.Host, limits group.SegmentLimits) (use health.DiskUse, copies int64) {
-	size := cmp.Or(limits.Bytes, queue.DefaultSegmentLimits().Bytes)
-	least := min(cmp.Or(limits.MinBytes, queue.DefaultSegmentLimits().MinBytes), size)
+func (t *Tiering) survey(host *group.Host) (use health.DiskUse, tiered bool) {
+	size := cmp.Or(t.Limits.Bytes, queue.DefaultSegmentLimits().Bytes)
+	least := min(cmp.Or(t.Limits.MinBytes, queue.DefaultSegmentLimits().MinBytes), size)
 	add := func(q *queue.Queue) {
 		_, _, archived := q.Archived()
 		_, remote := q.Offloaded()
@@ -70,14 +86,14 @@ func Survey(host *group.Host, limits group.SegmentLimits) (use health.DiskUse, c
 		case !s.Local.Set():
 			use.Streams += q.Bytes() - remote
 		default:
-			use.Tiered += q.Bytes() - remote
+			use.Tiered, tiered = use.Tiered+q.Bytes()-remote, true
 			if inLog := q.Bytes() - archived; inLog >= least { // fewer bytes get no file, so nothing could end an alarm for them
-				copies += int64(min(inLog, 2*size))
+				use.Reserved += min(inLog, 2*size)
 			}
 		}
 	}
 	for _, g := range host.Groups() {
 		g.Locked(func(s *queue.State) { s.Each(add) })
 	}
-	return use, copies
+	return use, tiered
 }

@@ -35,6 +35,7 @@ type Config struct {
 	Meta                   *meta.Meta
 	View                   *view.View
 	Disk                   *diskwatch.Watcher
+	Tiering                *diskwatch.Tiering
 	Log                    *log.Log
 	Host                   *group.Host
 	Alarms                 *alarm.Alarms
@@ -116,7 +117,7 @@ func (c *Checker) FullReport() model.Report {
 	r.FullHTTP, r.Reverts = c.cfg.Endpoints.FullHTTP(), c.cfg.Reverts.Events()
 	r.Orphans, r.ReplacedData, r.Outages = c.cfg.Orphans(), c.cfg.ReplacedData(), c.cfg.Outages()
 	if r.DiskAlarm {
-		r.DiskUse, _ = diskwatch.Survey(c.cfg.Host, group.SegmentLimits{})
+		r.DiskUse = c.cfg.Tiering.Explain(c.cfg.Host, c.cfg.Alarms.Status())
 	}
 	return r
 }
