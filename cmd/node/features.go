@@ -91,7 +91,8 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 func (b *builder) newPauser() *minority.Pauser {
 	return minority.New(minority.Config{
 		Barrier: b.cluster.Meta.Current, DiskStalled: b.disk.Stalled, PauseListeners: b.endpoints.SetPaused, Logger: b.cfg.Logger,
-		Alone: func() bool { return len(b.cluster.Meta.Nodes()) <= 1 },
+		Alone: func() bool { return len(b.cluster.Meta.Nodes()) <= 1 }, Term: func() uint64 { return b.cluster.Meta.Status().Term },
+		Isolated: b.slowNodes.Isolated,
 	})
 }
 

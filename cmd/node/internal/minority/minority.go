@@ -46,7 +46,9 @@ type Clients interface {
 type Config struct {
 	Barrier        func(context.Context) error
 	DiskStalled    func() bool
-	Alone          func() bool // reports whether the cluster has no other node, to which clients could move
+	Alone          func() bool   // reports whether the cluster has no other node, to which clients could move
+	Isolated       func() bool   // reports whether the node lacks healthy links to a majority
+	Term           func() uint64 // of the meta group
 	PauseListeners func(paused bool) error
 	Logger         *slog.Logger
 }
@@ -86,8 +88,11 @@ func (p *Pauser) Run(ctx context.Context, clients Clients) error {
 		stalled := p.cfg.DiskStalled() && !p.cfg.Alone()
 		failed = countIf(!reached.Swap(false) || stalled, failed)
 		polls := min(max(time.Since(polled)/pollInterval, 1), window)
+		if term := p.cfg.Term(); term != recent.term { // the cluster may have had no leader, so that no node could serve clients
+			recent = history{term: term}
+		}
 		for range polls { // a frozen process has missed some, and its last success is from before the freeze
-			recent.record(failed > 0 || polls > 1)
+			recent.record(stalled || polls > 1 || (failed > 0 && p.cfg.Isolated()))
 		}
 		switch {
 		case failed >= pauseAfter && stalled: // a stalled disk also fails the barrier
@@ -103,8 +108,10 @@ func (p *Pauser) Run(ctx context.Context, clients Clients) error {
 	return nil
 }
 
-// history adds up the node's recent outages.
+// history adds up the node's own recent outages. It leaves out the faults that all nodes can have at once, because a pause helps only clients
+// that have a better node: barriers that are slow over healthy links, and everything before the meta group's latest election.
 type history struct {
+	term     uint64
 	seconds  uint64 // one bit for each second of the window, newest lowest; set if it was part of an outage
 	run      int    // consecutive failed seconds
 	repeated bool   // the latest outage began with another one in the window

@@ -14,6 +14,7 @@ import (
 
 type fakeNode struct {
 	state, refusing atomic.Value
+	term            atomic.Uint64
 	portClosed      atomic.Bool
 }
 
@@ -60,6 +61,9 @@ func TestOnlyLastingOrRepeatedFaultsPauseTheNode(t *testing.T) {
 		"different faults add up":              {{"cut", 12, ""}, {"stalled", 6, diskStalled}, {"", 3, ""}},
 		"rare faults do not add up":            slices.Repeat([]step{{"cut", 12, ""}, {"", 50, ""}, {"stalled", 12, ""}, {"", 50, ""}}, 5),
 		"elections do not add up":              slices.Repeat([]step{{"cut", 2, ""}, {"", 2, ""}}, 50),
+		"a lost majority does not add up":      slices.Repeat([]step{{"cut", 17, cutOff}, {"elected", 3, ""}, {"cut", 6, ""}, {"elected", 3, ""}}, 3),
+		"a slow leader does not add up":        slices.Repeat([]step{{"slow", 5, ""}, {"", 1, ""}}, 20),
+		"a slow leader is a lasting fault":     {{"slow", 17, cutOff}, {"", 3, ""}},
 		"one long freeze":                      {{"frozen", 300, ""}, {"cut", 10, ""}, {"", 3, ""}},
 		"a second long cut prolongs the pause": {{"cut", 17, cutOff}, {"", 3, ""}, {"cut", 17, cutOff}, {"", 25, flapping}, {"", 8, ""}},
 		"a frozen single node never pauses":    slices.Repeat([]step{{"alone frozen", 10, ""}, {"alone", 3, ""}}, 5),
@@ -74,13 +78,16 @@ func TestOnlyLastingOrRepeatedFaultsPauseTheNode(t *testing.T) {
 				n.Unpause()
 				n.state.Store("")
 				p := New(Config{
-					Barrier: func(context.Context) error { return n.failIf("cut") }, PauseListeners: n.pauseListeners,
+					Barrier: func(context.Context) error { return errors.Join(n.failIf("cut"), n.failIf("slow")) }, PauseListeners: n.pauseListeners,
+					Isolated: func() bool { return n.is("cut") }, Term: n.term.Load,
 					DiskStalled: n.diskStalled, Alone: func() bool { return n.is("alone") }, Logger: slog.New(slog.DiscardHandler),
 				})
 				go p.Run(t.Context(), &n)
 				time.Sleep(pollInterval / 2) // the state must not change at the instant of a poll
 				for _, s := range steps {
-					n.state.Store(s.state)
+					if n.state.Store(s.state); n.is("elected") {
+						n.term.Add(1)
+					}
 					time.Sleep(time.Duration(s.seconds) * time.Second)
 					synctest.Wait()
 					if s.reason == "unchecked" { // a frozen node can pause only when it continues

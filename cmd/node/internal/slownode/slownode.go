@@ -54,6 +54,7 @@ type Watcher struct {
 	throttle throttle
 	planned  time.Time // when a peer last began or ended a planned outage
 	thawed   time.Time // when this node last continued after a freeze
+	isolated bool      // whether the latest poll found no healthy links to a majority
 }
 
 // New returns a Watcher.
@@ -92,6 +93,7 @@ func (w *Watcher) checkPeers(now time.Time, late time.Duration, nodes []meta.Nod
 	isolated := 1+len(links) <= len(nodes)/2 // if no majority is reachable, the fault is probably local
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.isolated = isolated
 	maps.DeleteFunc(w.peers, func(id string, _ outages) bool {
 		return !slices.ContainsFunc(nodes, func(n meta.Node) bool { return n.ID == id })
 	})
@@ -223,6 +225,13 @@ func (w *Watcher) Flapping(serverID string) bool {
 	defer w.mu.Unlock()
 	o := w.peers[serverID]
 	return o.counted || o.remaining(time.Now()) > 0
+}
+
+// Isolated reports whether this node lacks healthy links to a majority.
+func (w *Watcher) Isolated() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.isolated
 }
 
 // Outages returns the number of outages in each peer's current series, by name.
