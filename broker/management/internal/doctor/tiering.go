@@ -72,7 +72,8 @@ func (c *Cluster) explainDiskUse(f *Finding, use health.DiskUse) {
 			float64(use.Queues)/(1<<20), float64(use.Tiered)/(1<<20), float64(use.Streams)/(1<<20)))
 	}
 	if use.Reserved > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It needs %.1f MiB above its disk limit for the next files of tiered streams.", float64(use.Reserved)/(1<<20)))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It needs %.1f MiB above its disk limit for the next files of tiered streams.",
+			float64(use.Reserved)/(1<<20)))
 	}
 	stuck := slices.IndexFunc(c.Health.Problems, func(p health.Problem) bool {
 		return len(p.Groups) > 0 && slices.Contains(stopsTiering, p.Kind)
