@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -47,11 +46,8 @@ func (h *Host) inspectClosed(id uint64) (c peer.ClosedReplica, err error) {
 		return peer.ClosedReplica{LastIndex: g.raft.LastIndex()}, nil
 	}
 	if kept, err := h.awaitsRemoval(id); !corrupt && (!kept || err != nil) {
-		has, errData := h.HasData(id)
-		if has {
-			c.LastIndex = storedEnd(h, id)
-		}
-		return c, errors.Join(err, errData)
+		end, errData := storedEnd(h, id)
+		return peer.ClosedReplica{LastIndex: end}, errors.Join(err, errData)
 	}
 	h.mu.Lock()
 	failedBefore := h.salvaged[id]
@@ -62,15 +58,6 @@ func (h *Host) inspectClosed(id uint64) (c peer.ClosedReplica, err error) {
 	}
 	c.Corrupt = corrupt
 	return c, err
-}
-
-// storedEnd returns the last index of a closed replica that has data, or math.MaxUint64 if that index is unknown.
-func storedEnd(h *Host, id uint64) uint64 {
-	entries, errEntries := h.entries(id)
-	if snapshots, err := h.cfg.Snapshots(id); err == nil && errEntries == nil {
-		return storedlog.End(entries, snapshots)
-	}
-	return math.MaxUint64
 }
 
 // awaitsRemoval reports whether a replica is closed because it is not assigned to this node, and no leader has allowed it to delete its data.

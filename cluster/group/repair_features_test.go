@@ -91,6 +91,18 @@ func TestALostDeadLetterIsCounted(t *testing.T) {
 	})
 }
 
+// Opening the snapshot store removes unfinished snapshots, so a query must not do that to a replica that is starting.
+func TestTheEndOfALogIsReadWithoutOpeningTheSnapshots(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps, _ := repairWorld(t, newWorld(t), three...)
+		closed := &Host{cfg: ps[0].host.cfg}
+		closed.cfg.Snapshots = nil
+		if c, err := closed.inspectClosed(theGroup); err != nil || c.LastIndex == 0 || c.LastIndex+1 == 0 {
+			t.Fatalf("closed replica: %+v, %v", c, err)
+		}
+	})
+}
+
 func TestAnotherNodeCanInspectAClosedReplica(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

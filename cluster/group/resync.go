@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"syscall"
 	"time"
@@ -174,27 +175,37 @@ func (h *Host) discardEmpty(id uint64) {
 
 // empty reports whether this node has no stored data for a group. Without data, the node can neither vote nor serve the group.
 func (h *Host) empty(id uint64) (bool, error) {
+	end, err := storedEnd(h, id)
+	return end == 0, err
+}
+
+// storedEnd returns the last index of a replica: 0 if it has no data, and math.MaxUint64 if the index is unknown. Opening the snapshots
+// disturbs a replica that is writing one, so they count only if the log is empty. After a crash, a snapshot can be ahead of the result.
+func storedEnd(h *Host, id uint64) (uint64, error) {
 	_, step, err := h.cfg.stored(id, keyDiscardStep)
 	if err != nil || step == stepMarked || step == stepRemoved {
-		return false, err
+		return math.MaxUint64, err
 	}
 	entries, err := h.entries(id)
 	if err != nil {
-		return false, nil
+		return math.MaxUint64, nil
 	}
-	last, err := entries.LastIndex()
-	if err != nil || last > 0 || entries.Adopted() { // message bodies from a partly received snapshot count as data, even if there is no log entry yet
-		return false, nil
+	if last, err := entries.LastIndex(); err == nil && last > 0 {
+		return last, nil
+	} else if err != nil || entries.Adopted() { // message bodies from a partly received snapshot count as data, even if there is no log entry yet
+		return math.MaxUint64, nil
 	}
 	snapshots, err := h.cfg.Snapshots(id)
 	if err != nil {
-		return false, err
+		return math.MaxUint64, err
 	}
 	taken, err := snapshots.List()
 	if errors.Is(err, log.ErrCorrupt) {
-		return false, nil
+		return math.MaxUint64, nil
+	} else if len(taken) == 0 {
+		return 0, err
 	}
-	return len(taken) == 0, err
+	return taken[0].Index, err
 }
 
 // beginDiscard starts to discard a group's local replica. If "only" is set, it does nothing unless "only" is still that replica.

@@ -4,7 +4,6 @@ package storedlog
 import (
 	"errors"
 	"io"
-	"math"
 
 	"github.com/hashicorp/raft"
 )
@@ -18,14 +17,6 @@ func Range(log raft.LogStore, snapshots raft.SnapshotStore) (snapshot raft.Snaps
 	first, errFirst := log.FirstIndex()
 	last, errLast := log.LastIndex()
 	return snapshot, max(first, snapshot.Index, 1), last, errors.Join(errList, errFirst, errLast)
-}
-
-// End returns the last index of a replica that is known to have data, or math.MaxUint64 if neither its log nor its snapshots show one.
-func End(log raft.LogStore, snapshots raft.SnapshotStore) uint64 {
-	if snapshot, _, last, err := Range(log, snapshots); err == nil && max(last, snapshot.Index) > 0 {
-		return max(last, snapshot.Index)
-	}
-	return math.MaxUint64
 }
 
 // LastToKeep deletes stale entries and returns the last index of the log or of the newest snapshot. An entry is stale if it follows the
