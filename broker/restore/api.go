@@ -92,7 +92,7 @@ type Status struct {
 	Loaded uint64 `json:"loaded"` // number of messages loaded from the backup, across all attempts
 	// Reason explains why State is Occupied or Failed. If State is Complete or Empty, Reason is a warning.
 	Reason string `json:"reason,omitempty"`
-	// Used is set for an Empty queue that has had messages or a restore, so it may still have deduplication IDs.
+	// Used is set for an Empty queue that may still have deduplication IDs. Version 0.5.0 never sets it.
 	Used bool `json:"used,omitempty"`
 	// Copy is set for a stream that Service.Copy has loaded. State is then Complete.
 	Copy *CopyProgress `json:"copy,omitempty"`

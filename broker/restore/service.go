@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/backup"
@@ -61,7 +62,9 @@ func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 			return Status{State: Missing}, nil
 		default:
 			have, err := s.progress(ctx, q.ID)
-			return s.status(have, r.Backup, want), err
+			status := s.status(have, r.Backup, want)
+			status.Used = status.State == Empty && !want.Append && (have.NextSeq > 1 || have.Backup != 0) && s.hasWindow(&q)
+			return status, err
 		}
 	})
 	report.DefaultUser, report.DefaultVHost = s.DefaultUser, s.DefaultVHost
@@ -235,6 +238,14 @@ func (s *Service) settings(q *topology.Queue) (settings queue.Settings) {
 	return settings
 }
 
+// hasWindow reports whether a queue can have a deduplication window. A queue also stores the windows of the exchanges that route to it.
+func (s *Service) hasWindow(q *topology.Queue) (has bool) {
+	s.Definitions.View(func(t *topology.Topology) {
+		has = t.Deduplication(q).Enabled() || slices.ContainsFunc(t.Exchanges(q.VHost), func(x *topology.Exchange) bool { return x.Deduplication().Enabled() })
+	})
+	return has
+}
+
 // droppedOffsetsWarning returns a warning if a stream had no room for some of the restored consumer offsets.
 func droppedOffsetsWarning(have leader.RestoreStatus) string {
 	if have.DroppedOffsets == 0 {
@@ -267,5 +278,5 @@ func statusOf(have leader.RestoreStatus, backup uint64, want Queue) Status {
 	case want.NextSeq != 0 && have.NextSeq > 1:
 		return Status{State: Occupied, Reason: "has already used offsets"}
 	}
-	return Status{State: Empty, Used: have.NextSeq > 1 || have.Backup != 0}
+	return Status{State: Empty}
 }
