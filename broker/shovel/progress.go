@@ -60,8 +60,8 @@ func (a *attempt) noteRevert(next int64) {
 	a.provider.Reverts.Note(revert.Event{
 		Cause: "shovel_source_went_back", VHost: a.key.VHost,
 		What: fmt.Sprintf("the source stream of shovel %q in vhost %q no longer had the same messages below offset %d, "+
-			"so the shovel reads them again", a.key.Name, a.key.VHost, next),
-		Loss: "the source's messages after its snapshot, if the shovel had not forwarded them; the destination gets duplicates",
+			"so the shovel reads them again; the stream has gone back in time, or belongs to another cluster", a.key.Name, a.key.VHost, next),
+		Loss: "if the stream has gone back, its later messages that the shovel had not forwarded, and the destination gets duplicates",
 	})
 }
 
