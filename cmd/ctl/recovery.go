@@ -46,7 +46,7 @@ func recoveryCommands() []*command {
 		short: "Turns the node into a single-node cluster after a majority of nodes is permanently lost",
 		long: "A cluster that has lost its majority cannot accept changes. Start every surviving node, and run this command on one of them. " +
 			"The node exits. When you start it again, it forms a single-node cluster with the definitions and messages that it has.\n\n" +
-			"The command lists each queue that has no replica on this node, or later messages on a running node, with the nodes that hold it. " +
+			"The command lists each queue whose replica on this node is absent, incomplete or possibly behind a running node, with the nodes that hold it. " +
 			"It then needs --force. The same applies to the retained MQTT messages. " + rescueHelp +
 			"\n\nThe new cluster rejects the other nodes until you move their data directories aside, which may hold the only copy of messages. " +
 			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
@@ -58,30 +58,34 @@ func recoveryCommands() []*command {
 }
 
 const rescueHelp = "To keep the messages that a running NODE has, stop all clients. Run force_standalone_khepri_boot --force on NODE, start it again, " +
-	"run backup NODE.backup there, and stop it. Then run this command with --force, start this node again, and run the listed restore commands. " +
-	"If NODE has shovels, federation links or tiered streams, first take the precautions in docs/operate/recovery.md."
+	"run backup NODE.backup there, and stop it. Then run this command with --force, start this node again, and run backup here too, " +
+	"because restore --overwrite deletes this node's copy. Only then run the listed restore commands. If a copy cannot be compared, keep both backups. " +
+	"If there are shovels, federation links, message TTLs or tiered streams, first take the precautions in docs/operate/recovery.md."
 
 func standAlone(c *call, force bool) error {
 	name, err := c.announce("Converting node %s to a single-node cluster ...")
 	if err != nil {
 		return err
 	}
-	var losses []string
-	err = c.node.Post(c.ctx, fmt.Sprint("/standalone?force=", force), nil, &losses)
-	if r := refusedWith(err, http.StatusPreconditionFailed); r != nil && json.Unmarshal(r.Body, &losses) == nil {
-		err = &failure{code: exitUnavailable, text: "Nothing was changed, because node " + name + " lacks the data that is listed above. " +
+	var found struct{ Losses []string }
+	err = c.node.Post(c.ctx, fmt.Sprint("/standalone?force=", force), nil, &found)
+	if r := refusedWith(err, http.StatusPreconditionFailed); r != nil && json.Unmarshal(r.Body, &found) == nil {
+		err = &failure{code: exitUnavailable, text: "Nothing was changed, because node " + name + " lacks, or may lack, the data that is listed above. " +
 			"Start the nodes that are down if you can. To give the data up, use --force.\n" + rescueHelp}
 	} else if refusedWith(err, http.StatusConflict) != nil {
 		err = &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. " +
 			"Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
-	} else if err == nil && losses == nil { // an older release lists nothing
-		losses = []string{standaloneRetainedWarning}
+	} else if err == nil && found.Losses == nil { // an older release lists nothing
+		found.Losses = []string{standaloneRetainedWarning}
 	}
-	for _, loss := range losses {
+	for _, loss := range found.Losses {
 		c.out.warn(loss)
 	}
+	if err == nil || found.Losses != nil {
+		c.out.warn("Nodes that are down may hold later messages of any queue, even of one that is not listed.")
+	}
 	if err == nil && c.dryRun {
-		return c.wouldDo("stop node "+name+" and convert it to a single-node cluster", row{"losses": losses})
+		return c.wouldDo("stop node "+name+" and convert it to a single-node cluster", row{"losses": found.Losses})
 	}
 	return c.finished(err, "Node %s is stopping. Start it again to run it as a single-node cluster.", name)
 }

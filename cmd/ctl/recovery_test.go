@@ -40,6 +40,13 @@ func TestRecoveryWarningsNameRetainedMessages(t *testing.T) {
 	}
 }
 
+func TestAForcedBootAlwaysWarnsOfNodesThatAreDown(t *testing.T) {
+	r := run(t, (&fake{answers: map[string]string{"POST /standalone": `{"losses":[]}`}}).serve(t), "force_standalone_khepri_boot")
+	if r.code != 0 || !strings.Contains(r.err, "Nodes that are down may hold later messages") || strings.Contains(r.err, standaloneRetainedWarning) {
+		t.Errorf("exit code %d, %q", r.code, r.err)
+	}
+}
+
 func TestForcedRecoverySaysWhatItDid(t *testing.T) {
 	for plan, want := range map[string]string{
 		`{"group":7,"heir":"n1"}`: "Queue group 7 continues from its replica on n1.",

@@ -121,6 +121,7 @@ func TestAForcedBootKeepsTheMessagesOfAnotherSurvivor(t *testing.T) {
 			<-chosen.Exited()
 			must(t, chosen.Start())
 			must(t, chosen.AwaitReady(ctx))
+			w.followRunbook(ctx, t, chosen, cd+"warrenctl backup chosen.backup")
 			for _, command := range regexp.MustCompile(`warrenctl restore .*`).FindAllString(advice, -1) {
 				w.followRunbook(ctx, t, chosen, cd+command)
 			}

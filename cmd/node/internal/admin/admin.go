@@ -164,14 +164,18 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 
 var errOnlyChecked = errors.New("the request was only checked")
 
-// standAlone responds with the losses of a forced boot, as a JSON array. It refuses any loss without force, with the same array as its body.
+// needsForce is the reason of a refusal, for a client that does not know the field losses.
+const needsForce = "Nothing was changed, because this node may lack data that other nodes have. To list that data, run the command " +
+	"with warrenctl 0.6.0 or later, or with `warren ctl` on this node. To give the data up, add --force there."
+
+// standAlone responds with the losses of a forced boot. Without force, it refuses any loss.
 func (s *Server) standAlone(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(context.Background(), standAloneTimeout)
 	defer cancel()
-	force, status, losses := r.URL.Query().Get("force") == "true", http.StatusOK, []string{}
+	force, status, losses, reason := r.URL.Query().Get("force") == "true", http.StatusOK, []string{}, ""
 	err := s.cfg.StandAlone(ctx, func(found []string) error {
 		if losses = append(losses, found...); len(losses) > 0 && !force {
-			status = http.StatusPreconditionFailed
+			status, reason = http.StatusPreconditionFailed, needsForce
 		}
 		if status != http.StatusOK || dryrun.Active(r.Context()) {
 			return errOnlyChecked
@@ -183,8 +187,8 @@ func (s *Server) standAlone(w http.ResponseWriter, r *http.Request) {
 		respond(w, err)
 		return
 	}
-	body, _ := json.Marshal(losses)                           // cannot fail for strings
-	w.Header().Set("Content-Length", strconv.Itoa(len(body))) // lets the client finish reading before the node stops
+	body, _ := json.Marshal(map[string]any{"losses": losses, "reason": reason}) // cannot fail for strings
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))                   // lets the client finish reading before the node stops
 	w.WriteHeader(status)
 	_, failed := w.Write(body)
 	if failed = errors.Join(failed, http.NewResponseController(w).Flush()); failed != nil {

@@ -25,41 +25,55 @@ type Survey struct {
 	Running []string // the ServerIDs of the other running nodes
 	Open    func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
 	Closed  func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
+	// LacksFiles reports whether this node's replica is open and lacks stream segment files.
+	LacksFiles func(group uint64) bool
 }
 
-// position is the end of a replica's log. The term is 0 if it is unknown, and the index is 0 if the node has no data.
-type position struct{ term, index uint64 }
+// unknown is the index of a replica that may have data, but does not report how much.
+const unknown = math.MaxUint64
 
-func (p position) after(q position) bool {
-	return p.term > q.term && q.term > 0 || p.index > q.index && (p.term == q.term || p.term == 0 || q.term == 0)
+// position is the end of a replica's usable log. The term is 0 if it is unknown, and the index is 0 if the node has no data.
+type position struct {
+	term, index uint64
+	truncated   bool // unreadable entries follow
 }
 
-// positions returns the log ends of a node's replicas. An unknown end counts as the latest on another node, and as no data on this one.
+// compare orders two logs. Without both terms, a different index proves nothing, because the longer log can be stale.
+func (p position) compare(q position) (order int, known bool) {
+	if p.term > 0 && q.term > 0 {
+		return cmp.Or(cmp.Compare(p.term, q.term), cmp.Compare(p.index, q.index)), true
+	}
+	return cmp.Compare(p.index, q.index), p.index == 0 || p.index != unknown && (q.index == 0 || q.index == p.index)
+}
+
+// positions returns the log ends of a node's replicas.
 func (s Survey) positions(ctx context.Context, id string, state meta.StoredState) map[uint64]position {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	ends := make(map[uint64]position)
 	for _, g := range append([]meta.GroupInfo{{}}, state.Groups...) { // group 0 is the meta group
 		r, err := s.Open(ctx, id, g.ID)
-		p, old := position{r.LastTerm, r.Last}, state.Level < level.Seventh
-		if err != nil && g.ID != 0 { // after a restart without a majority, the queue groups stay closed
+		p, old := position{term: r.LastTerm, index: r.Last}, state.Level < level.Seventh
+		if g.ID == 0 && (err != nil || r == peer.Replica{}) { // the response is empty until Raft has started
+			p.index = unknown
+		} else if g.ID != 0 && (err != nil || r.Last == 0) { // after a restart without a majority, the queue groups stay closed
 			c, err := s.Closed(ctx, id, g.ID)
 			if p.index = c.LastIndex; c.Corrupt {
-				p.index = c.ReadableIndex
+				p = position{c.ReadableTerm, c.ReadableIndex, c.ReadableIndex < c.LastIndex}
 			}
-			if silent := err != nil || (old && c == peer.ClosedReplica{}); silent && id != s.Self && g.Hosts(id) {
-				p.index = math.MaxUint64
+			if (err != nil && id == s.Self) || (id != s.Self && g.Hosts(id) && (err != nil || old && c == peer.ClosedReplica{})) {
+				p = position{index: unknown}
 			}
 		}
-		erased := old && g.ID != 0 && !g.Hosts(id) // below level 7, the recovery erases a replica that is not listed
-		if id != s.Self || (!erased && p.index != math.MaxUint64) {
+		if id != s.Self || !old || g.ID == 0 || g.Hosts(id) { // below level 7, the recovery erases a replica that is not listed
 			ends[g.ID] = p
 		}
 	}
 	return ends
 }
 
-// Losses describes each loss in a sentence. A queue group is listed if this node has no replica of it, or a running node has a longer log.
+// Losses describes each loss in a sentence. A queue group is listed if this node's replica is absent or incomplete, or if a running node has,
+// or may have, a later log. Only a node that is known to be ahead is named in a command.
 func (s Survey) Losses(ctx context.Context, state meta.StoredState, unreadable error) (losses []string) {
 	if unreadable != nil {
 		return []string{"Any queue could lose its messages. This node cannot list them, because it cannot read its definitions: " + unreadable.Error()}
@@ -68,24 +82,38 @@ func (s Survey) Losses(ctx context.Context, state meta.StoredState, unreadable e
 	for _, id := range append(slices.Clone(s.Running), s.Self) { // this node comes last, so that entries in flight have arrived
 		ends[id] = s.positions(ctx, id, state)
 	}
-	longest := func(group uint64) (name string) {
+	latest := func(group uint64) (name, doubt string) {
 		most := ends[s.Self][group]
 		for _, id := range s.Running {
-			if p := ends[id][group]; p.after(most) {
-				most, name = p, security.NodeName(id)
+			if order, known := ends[id][group].compare(most); !known {
+				doubt += " Cannot compare with " + security.NodeName(id) + "."
+			} else if order > 0 {
+				most, name = ends[id][group], security.NodeName(id)
 			}
 		}
-		return name
+		return name, doubt
 	}
-	if node := longest(0); node != "" {
-		losses = append(losses, "Would lose the latest definitions, with any queue that they declare. To keep them, run this command on "+node+" instead.")
+	if node, doubt := latest(0); node != "" {
+		losses = append(losses, "Would lose the latest definitions, with any queue that they declare. To keep them, run this command on "+node+" instead."+doubt)
+	} else if doubt != "" {
+		losses = append(losses, "May lose the latest definitions, with any queue that they declare."+doubt)
 	}
 	for _, g := range state.Groups {
-		source, part, local := longest(g.ID), "ALL", ends[s.Self][g.ID].index > 0
-		if local && source == "" {
+		source, doubt := latest(g.ID)
+		own, loss := ends[s.Self][g.ID], "May lose the latest"
+		copying := own.index < g.Index || (slices.Contains(g.Target, s.Self) && !slices.Contains(g.Replicas, s.Self))
+		if s.LacksFiles(g.ID) {
+			loss, doubt = "May lose some", doubt+" This node lacks stream segment files of this queue group, so keep the other nodes' log/streams."
+		}
+		switch {
+		case own.index == 0:
+			loss = "Would lose ALL"
+		case own.index == unknown:
+			loss = "May lose ALL"
+		case source != "":
+			loss = "Would lose the latest"
+		case doubt == "" && !copying && !own.truncated:
 			continue
-		} else if local {
-			part = "the latest"
 		}
 		var holders []string
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Replicas, s.Running)))) {
@@ -96,11 +124,11 @@ func (s Survey) Losses(ctx context.Context, state meta.StoredState, unreadable e
 			}
 		}
 		add := func(what, remedy string) {
-			losses = append(losses, fmt.Sprintf("Would lose %s %s. Replicas: %s.%s", part, what, cmp.Or(strings.Join(holders, ", "), "none"), remedy))
+			losses = append(losses, fmt.Sprintf("%s %s. Replicas: %s.%s%s", loss, what, cmp.Or(strings.Join(holders, ", "), "none"), doubt, remedy))
 		}
 		for _, q := range state.Definitions.QueuesIn(g.ID) {
 			kind, remedy, replace := "queue", "", ""
-			if local || q.Stream() { // the recovery skips offsets even in an empty stream
+			if own.index > 0 || q.Stream() { // the recovery skips offsets even in an empty stream
 				replace = " --overwrite"
 			}
 			if q.Hidden() {

@@ -15,7 +15,12 @@ import (
 
 const self, other, lost = "a@0000000000000001", "b@0000000000000002", "c@0000000000000003"
 
-// replicas has a peer.Replica, a peer.ClosedReplica or an error for each node.
+const third, missingFiles = "d@0000000000000004", "missing files"
+
+// starting is a replica whose Raft instance has not started yet.
+type starting peer.ClosedReplica
+
+// replicas has a peer.Replica, a peer.ClosedReplica, a starting or an error for each node. The key missingFiles applies to this node.
 type replicas map[string]any
 
 func losses(t *testing.T, state meta.StoredState, metaGroup, queueGroup replicas) string {
@@ -25,16 +30,30 @@ func losses(t *testing.T, state meta.StoredState, metaGroup, queueGroup replicas
 			t.Fatal(err)
 		}
 	}
+	if metaGroup == nil {
+		metaGroup = replicas{self: peer.Replica{LastTerm: 2, Last: 8}, other: peer.Replica{LastTerm: 2, Last: 8}, third: peer.Replica{LastTerm: 2, Last: 8}}
+	}
+	running := []string{other}
+	if queueGroup[third] != nil {
+		running = append(running, third)
+	}
 	s := Survey{
-		Self: self, Running: []string{other},
+		Self: self, Running: running,
+		LacksFiles: func(uint64) bool { return queueGroup[missingFiles] != nil },
 		Open: func(_ context.Context, id string, group uint64) (peer.Replica, error) {
 			if r, open := []replicas{metaGroup, queueGroup}[group][id].(peer.Replica); open {
 				return r, nil
+			}
+			if _, opening := queueGroup[id].(starting); opening && group == 1 {
+				return peer.Replica{}, nil
 			}
 			return peer.Replica{}, errors.New("not open")
 		},
 		Closed: func(_ context.Context, id string, _ uint64) (peer.ClosedReplica, error) {
 			c, _ := queueGroup[id].(peer.ClosedReplica)
+			if opening, ok := queueGroup[id].(starting); ok {
+				c = peer.ClosedReplica(opening)
+			}
 			err, _ := queueGroup[id].(error)
 			return c, err
 		},
@@ -49,6 +68,8 @@ func TestLossesNameEachQueueAndItsHolders(t *testing.T) {
 		behind  = "Would lose the latest" + queue + "a (running), b (running), c (down)." + restore + " --overwrite"
 		absent  = "Would lose ALL" + queue + "b (running), c (down)." + restore
 		nowhere = "Would lose ALL" + queue + "c (down)."
+		doubt   = "May lose the latest" + queue + "a (running), b (running), c (down). Cannot compare with b."
+		partial = "May lose the latest" + queue + "a (running), c (down)."
 	)
 	open := func(term, index uint64) any { return peer.Replica{LastTerm: term, Last: index} }
 	closed := func(index uint64) any { return peer.ClosedReplica{LastIndex: index} }
@@ -59,18 +80,26 @@ func TestLossesNameEachQueueAndItsHolders(t *testing.T) {
 		found  replicas
 		want   string
 	}{
-		"equal logs":                   {level.Seventh, all, replicas{self: open(2, 9), other: open(2, 9)}, ""},
-		"equal closed logs":            {level.Seventh, all, replicas{self: closed(9), other: closed(9)}, ""},
-		"a longer but stale log":       {level.Seventh, all, replicas{self: open(3, 5), other: open(2, 9)}, ""},
-		"a later term":                 {level.Seventh, all, replicas{self: open(2, 9), other: open(3, 5)}, behind},
-		"a longer closed log":          {level.Seventh, all, replicas{self: open(2, 8), other: closed(9)}, behind},
-		"a corrupt local log":          {level.Seventh, all, replicas{self: peer.ClosedReplica{Corrupt: true, ReadableIndex: 4, LastIndex: 9}, other: open(2, 9)}, behind},
-		"a survivor that fails":        {level.Seventh, all, replicas{self: open(2, 9), other: errors.New("timeout")}, behind},
-		"a survivor of 0.5.0":          {level.Sixth, all, replicas{self: closed(9)}, behind},
-		"only on the survivor":         {level.Seventh, all[1:], replicas{other: open(2, 9)}, absent},
-		"unlisted on the survivor":     {level.Seventh, all[2:], replicas{other: closed(9)}, absent},
-		"listed but empty":             {level.Seventh, all, replicas{self: open(0, 0), other: open(2, 9)}, absent},
-		"half of a snapshot":           {level.Seventh, all, replicas{self: closed(math.MaxUint64)}, nowhere},
+		"equal logs":                  {level.Seventh, all, replicas{self: open(2, 9), other: open(2, 9)}, ""},
+		"equal closed logs":           {level.Seventh, all, replicas{self: closed(9), other: closed(9)}, ""},
+		"a longer but stale log":      {level.Seventh, all, replicas{self: open(3, 5), other: open(2, 9)}, ""},
+		"a later term":                {level.Seventh, all, replicas{self: open(2, 9), other: open(3, 5)}, behind},
+		"a longer closed log":         {level.Seventh, all, replicas{self: open(2, 8), other: closed(9)}, doubt},
+		"a corrupt local log":         {level.Seventh, all, replicas{self: peer.ClosedReplica{Corrupt: true, ReadableTerm: 2, ReadableIndex: 4, LastIndex: 9}, other: open(2, 9)}, behind},
+		"a survivor that fails":       {level.Seventh, all, replicas{self: open(2, 9), other: errors.New("timeout")}, doubt},
+		"a survivor of 0.5.0":         {level.Sixth, all, replicas{self: closed(9)}, doubt},
+		"only on the survivor":        {level.Seventh, all[1:], replicas{other: open(2, 9)}, absent},
+		"unlisted on the survivor":    {level.Seventh, all[2:], replicas{other: closed(9)}, absent},
+		"listed but empty":            {level.Seventh, all, replicas{self: open(0, 0), other: open(2, 9)}, absent},
+		"half of a snapshot":          {level.Seventh, all, replicas{self: closed(math.MaxUint64)}, "May lose ALL" + queue + "a (running), c (down)."},
+		"a shorter closed log":        {level.Seventh, all, replicas{self: closed(9), other: closed(5)}, doubt},
+		"a survivor that is starting": {level.Seventh, all[1:], replicas{other: starting{LastIndex: 9}}, absent},
+		"a local query that fails":    {level.Seventh, all, replicas{self: errors.New("timeout"), other: open(2, 9)}, strings.Replace(doubt, "the latest", "ALL", 1)},
+		"unreadable local entries":    {level.Seventh, all, replicas{self: peer.ClosedReplica{Corrupt: true, ReadableTerm: 2, ReadableIndex: 4, LastIndex: 9}}, partial},
+		"missing segment files": {level.Seventh, all, replicas{self: open(2, 9), missingFiles: true}, "May lose some" + queue +
+			"a (running), c (down). This node lacks stream segment files of this queue group, so keep the other nodes' log/streams."},
+		"a known and an unknown survivor": {level.Seventh, []string{self, other, third}, replicas{self: open(2, 5), other: open(2, 9), third: errors.New("timeout")},
+			"Would lose the latest" + queue + "a (running), b (running), d (running). Cannot compare with d." + restore + " --overwrite"},
 		"only on a lost node":          {level.Seventh, all[2:], replicas{}, nowhere},
 		"unlisted here":                {level.Seventh, all[2:], replicas{self: closed(9)}, ""},
 		"unlisted here, below level 7": {level.Sixth, all[2:], replicas{self: closed(9)}, nowhere},
@@ -78,6 +107,27 @@ func TestLossesNameEachQueueAndItsHolders(t *testing.T) {
 		state := meta.StoredState{Level: c.level, Groups: []meta.GroupInfo{{ID: 1, Replicas: c.listed}}}
 		if got := losses(t, state, nil, c.found); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+}
+
+func TestAReplicaThatIsStillCopyingIsListed(t *testing.T) {
+	for _, g := range []meta.GroupInfo{
+		{ID: 1, Replicas: []string{lost}, Target: []string{self, lost}},
+		{ID: 1, Replicas: []string{self, lost}, Index: 100},
+	} {
+		state := meta.StoredState{Level: level.Seventh, Groups: []meta.GroupInfo{g}}
+		if got := losses(t, state, nil, replicas{self: peer.Replica{LastTerm: 2, Last: 3}}); !strings.HasPrefix(got, "May lose the latest messages") {
+			t.Errorf("%+v: got %q", g, got)
+		}
+	}
+}
+
+func TestUnknownDefinitionsAreAPossibleLoss(t *testing.T) {
+	for _, response := range []any{errors.New("timeout"), peer.Replica{}} {
+		got := losses(t, meta.StoredState{Level: level.Seventh}, replicas{self: peer.Replica{LastTerm: 2, Last: 8}, other: response}, nil)
+		if want := "May lose the latest definitions, with any queue that they declare. Cannot compare with b."; got != want {
+			t.Errorf("%v: got %q, want %q", response, got, want)
 		}
 	}
 }
