@@ -52,7 +52,8 @@ func (b *builder) assembleStandby() {
 		Unlisted: groupUses{m}.unlisted, Deletions: deletions,
 	})
 	follow := follower.New(follower.Config{
-		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View, BeginRound: leaders.BeginRound,
+		LostRetained: groupUses{m}.lostRetained(leaders),
+		Store:        m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View, BeginRound: leaders.BeginRound,
 		RecoveryEpochs: b.recoveryEpochs, MetaRecoveryEpoch: m.Mirror().RecoveryEpoch, DiskShortage: b.diskShortage, Reverts: b.cluster.Reverts,
 		Uses: groupUses{m}.all, Unlisted: groupUses{m}.unlisted, Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 		NewWriter: func(p pair.State) round.Writer {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/unreplicated"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -98,16 +98,23 @@ func (b *builder) positionsHandler(groups round.Groups) func(context.Context, io
 	m := b.cluster.Meta
 	return unreplicated.Server{
 		Store: m.Pair(), Groups: groups, Meta: m.Mirror(), RecoveryEpochs: b.recoveryEpochs, Moves: b.endedMoves, Defined: b.isDefined,
-		Empty: groupUses{m}.empty, Unlisted: groupUses{m}.unlisted, Feeders: groupUses{m}.feedersOfLosses,
-		LostRetained: func(ctx context.Context) (bool, error) {
-			var group uint64
-			if m.MQTT().Read(func(s *mqttstate.State) { group = s.RetainedGroup() }); group == 0 {
-				return false, nil
-			}
-			status, err := groups.Status(ctx, group, math.MaxUint64) // no queue has changed after that index
-			return status.LostRetained > 0 || b.recoveryEpochs()[group] > 0, err
-		},
+		Empty: groupUses{m}.empty, Unlisted: groupUses{m}.unlisted, Feeders: groupUses{m}.feedersOfLosses, LostRetained: groupUses{m}.lostRetained(groups),
 	}.Serve
+}
+
+// lostRetained returns the function for follower.Config.LostRetained and unreplicated.Server.LostRetained.
+func (u groupUses) lostRetained(groups round.Groups) func(context.Context, lineage.Point) (lineage.Point, bool, error) {
+	return func(ctx context.Context, entry lineage.Point) (last lineage.Point, lost bool, err error) {
+		var id uint64
+		if u.m.MQTT().Read(func(s *mqttstate.State) { id = s.RetainedGroup() }); id == 0 {
+			return last, entry != last, nil
+		}
+		status, cut, err := unreplicated.Inspect(ctx, groups, id, entry)
+		for _, g := range u.m.Groups() {
+			lost = lost || (g.ID == id && g.Life > 0)
+		}
+		return cut.Last, lost || cut.OtherHistory || status.LostRetained > 0, err
+	}
 }
 
 // feedersOfLosses implements unreplicated.Server.Feeders. A queue that a forced recovery has re-created has no position at all.
@@ -120,7 +127,10 @@ func (u groupUses) feedersOfLosses(positions []round.QueuePosition) map[queue.ID
 			}
 		}
 		for _, p := range positions {
-			lost[p.Queue] = p.Next == 0
+			lost[p.Queue] = false
+		}
+		for _, p := range positions { // a moving queue is listed twice, and the lower position counts
+			lost[p.Queue] = lost[p.Queue] || p.Next == 0
 		}
 		if maps.DeleteFunc(lost, func(_ queue.ID, has bool) bool { return !has }); len(lost) > 0 {
 			follower.AddFeeders(t, lost)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/standby"
 	mc "github.com/warrenmq/warren/test/mqttclient"
@@ -74,6 +75,25 @@ func TestFailbackRevivesNoClearedRetainedMessage(t *testing.T) {
 		p.retain(p.west, "", "cleared")
 		p.failBack(heal)
 		p.expectRetained(p.west, "kept uncopied")
+	})
+}
+
+// The message's time is before the recovery point, and no round has seen a retained message.
+func TestFailbackBringsARestoredRetainedMessage(t *testing.T) {
+	withSingleNodes(t, func(p pairTest) {
+		p.follow()
+		heal := p.cutLink()
+		var file bytes.Buffer
+		w, err := backup.NewWriter(&file, backup.Header{Definitions: []byte("{}")})
+		p.check(err)
+		old := mqttstate.Retained{Message: mqttstate.Message{Topic: "old", Payload: []byte("x")}, Stored: time.Now().Add(-time.Hour)}
+		p.check(w.Write(&backup.Retained{VHost: "/", Retained: old}))
+		p.check(w.Close())
+		restoreNode{m: p.east.Machines[0]}.must(p.T, http.MethodPost, "/api/warren/restore/messages", file.String())
+		p.expectRetained(p.east, "old")
+		p.promote()
+		p.failBack(heal)
+		p.expectRetained(p.west, "old")
 	})
 }
 
@@ -173,7 +193,7 @@ func TestFailbackBringsTheRetainedMessagesThatTheNewPrimaryHasLost(t *testing.T)
 }
 
 func TestFailbackBringsWhatARevertedStandbyHasLost(t *testing.T) {
-	for _, reverted := range []string{"disk", "meta group"} {
+	for _, reverted := range []string{"disk", "meta group", "queue groups"} {
 		t.Run(reverted, func(t *testing.T) {
 			withSingleNodes(t, func(p pairTest) {
 				s, west := p.east.client(), p.west.Machines[0]
@@ -186,11 +206,17 @@ func TestFailbackBringsWhatARevertedStandbyHasLost(t *testing.T) {
 				p.retain(p.east, "second", "b")
 				time.Sleep(2 * time.Minute)
 				heal := p.cutLink()
-				if reverted == "disk" {
+				switch reverted {
+				case "meta group":
+					p.west.revertMeta(p.T, early)
+				case "queue groups":
+					west.Stop()
+					early[west].stores["meta"] = west.copyDisk().stores["meta"]
+					west.replaceDisk(early[west])
+					west.Start()
+				default:
 					west.Kill()
 					west.replaceDisk(early[west])
-				} else {
-					p.west.revertMeta(p.T, early)
 				}
 				p.check(p.awaitWhole())
 				p.promote()

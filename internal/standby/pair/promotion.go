@@ -78,7 +78,7 @@ func (s *State) ForcePromotion(now time.Time) error {
 		return errIncomplete
 	case s.Role == Standby:
 		p.FromStandby, p.RecoveryPoint, p.GivenUp, p.History = true, s.Progress.Point, s.Progress.GivenUp, s.Progress.History
-		p.Held, p.RetainedIndex = s.Progress.Behind.Held, s.Progress.RetainedIndex
+		p.Held, p.RetainedIndex, p.RetainedEntry = s.Progress.Behind.Held, s.Progress.RetainedIndex, s.Progress.RetainedEntry
 	case s.Switchover.Active:
 		p.RecoveryPoint = s.ClosedAt // see PromotedCopy
 	}

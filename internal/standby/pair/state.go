@@ -102,7 +102,8 @@ type Promotion struct {
 	History map[uint64]lineage.Point `json:"history,omitempty"` // see Progress.History
 	Held    []uint64                 `json:"held,omitempty"`    // see Behind.Held
 
-	RetainedIndex uint64 `json:"retained_index,omitempty"` // see Progress.RetainedIndex
+	RetainedIndex uint64        `json:"retained_index,omitempty"` // see Progress.RetainedIndex
+	RetainedEntry lineage.Point `json:"retained_entry,omitzero"`  // see Progress.RetainedEntry
 }
 
 // Progress describes the copy. The standby's follower writes it, and the primary keeps what the standby last reported. Times are in
@@ -134,6 +135,8 @@ type Progress struct {
 	OwnEpochs map[uint64]uint64 `json:"own_epochs,omitempty"` // on a standby, the recovery epochs of its own queue groups
 	// RetainedIndex, on a standby, is the index in the primary's log up to which the retained MQTT messages were copied, or 0 if unknown.
 	RetainedIndex uint64 `json:"retained_index,omitempty"`
+	// RetainedEntry is an entry of the standby's own group of retained messages. RetainedIndex holds only while that group has the entry.
+	RetainedEntry lineage.Point `json:"retained_entry,omitzero"`
 
 	BytesLeft *uint64 `json:"bytes_left,omitempty"` // an estimate; nil if unknown
 	Error     string  `json:"error,omitempty"`      // why the last round failed

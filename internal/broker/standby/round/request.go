@@ -105,6 +105,9 @@ type Header struct {
 	RetainedIndex uint64 `json:"retained_index,omitempty"` // the next pair.Progress.RetainedIndex if the round is completed; needs level 7
 }
 
+// NoRetained is a Header.RetainedIndex that precedes every retained message. Unlike 0, it does not mean that the index is unknown.
+const NoRetained = 1
+
 // End is the last frame of a request or a response.
 type End struct {
 	// Complete means that the response had all additions, parts and removals.

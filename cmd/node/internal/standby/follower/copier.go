@@ -106,7 +106,9 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 	next := c.progress
 	next.History, next.LostRetained = header.History, header.LostRetained
 	if complete {
-		next.RetainedIndex = header.RetainedIndex
+		if err := c.noteRetained(ctx, &next, &header); err != nil {
+			return false, err
+		}
 	}
 	if next.Error = ""; complete && header.Partial { // c.since stays, so that later rounds repeat what was left out
 		next.Behind.Point, next.Behind.PrimaryPoint = asked, header.At

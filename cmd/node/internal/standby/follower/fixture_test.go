@@ -117,6 +117,7 @@ func (w *world) newFollower(s *source.Source) *follower.Follower {
 	return follower.New(follower.Config{
 		Reverts: w.reverts, Store: w.standby, Caller: caller{w, s}, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}},
 		NewWriter:         func(pair.State) round.Writer { return &writer{w: w} },
+		LostRetained:      func(context.Context, lineage.Point) (lineage.Point, bool, error) { return lineage.Point{}, false, nil },
 		BeginRound:        func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
 		View:              func(read func(*topology.Topology)) { read(defined) },
 		RecoveryEpochs:    func() (m map[uint64]uint64) { w.set(func() { m = map[uint64]uint64{1: w.recoveries, 2: 0} }); return m },

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -47,6 +48,8 @@ type Config struct {
 	Uses           func() map[uint64]round.Use
 	// MetaRecoveryEpoch is the same for the meta group.
 	MetaRecoveryEpoch func() uint64
+	// LostRetained returns the last entry of the group of retained MQTT messages, and whether it lacks the given entry or has lost a message.
+	LostRetained func(context.Context, lineage.Point) (last lineage.Point, lost bool, err error)
 	// DiskShortage returns how far this node's free disk space is below its limit.
 	DiskShortage func() uint64
 	Level        func() uint64

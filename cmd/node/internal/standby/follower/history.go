@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -102,6 +103,22 @@ func (c *copier) recoverHistory(ctx context.Context) error {
 	maps.Copy(next.History, later)
 	c.noteOwnRevert()
 	return c.store(ctx, next)
+}
+
+// noteRetained records the retained messages of a complete round, with an entry that shows whether the standby's group still has them.
+// The last round of a switchover needs no record, and does not wait for one.
+func (c *copier) noteRetained(ctx context.Context, p *pair.Progress, h *round.Header) error {
+	if h.Final != 0 || h.RetainedIndex == 0 || (h.RetainedIndex == p.RetainedIndex && c.since != nil) {
+		return nil
+	}
+	last, lost, err := c.cfg.LostRetained(ctx, p.RetainedEntry)
+	if err != nil {
+		return fmt.Errorf("read the state of the standby's retained MQTT messages: %w", err)
+	}
+	if p.RetainedIndex, p.RetainedEntry = h.RetainedIndex, last; lost {
+		p.RetainedIndex = round.NoRetained // the group may have gone back during this round
+	}
+	return nil
 }
 
 func (c *copier) noteOwnRevert() {

@@ -182,6 +182,8 @@ func (s *snapshot) describeHistory() {
 		h.LostRetained += g.started.LostRetained
 		if h.Confines && g.started.HasRetained { // the messages were read after the start
 			h.RetainedIndex = g.started.Index
+		} else if h.Confines {
+			h.RetainedIndex = max(h.RetainedIndex, round.NoRetained)
 		}
 	}
 	for _, group := range s.down { // its history is compared when it is back

@@ -83,7 +83,7 @@ func (c *Copied) diverged(ctx context.Context, leaders Groups, existing []uint64
 		if !slices.Contains(existing, group) {
 			return true, nil
 		}
-		_, cut, err := inspect(ctx, leaders, group, c.history[group])
+		_, cut, err := Inspect(ctx, leaders, group, c.history[group])
 		if err == nil && cut.OtherHistory {
 			return true, nil
 		}

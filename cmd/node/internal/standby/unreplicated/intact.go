@@ -41,7 +41,7 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 	}
 	lostRetained := uint64(0)
 	for group := range s.groupsInUse() {
-		status, cut, err := inspect(ctx, s.Groups, group, c.History[group])
+		status, cut, err := Inspect(ctx, s.Groups, group, c.History[group])
 		if err != nil {
 			return false, fmt.Errorf("compare the history of queue group %d with the standby's copy: %w", group, err)
 		}
@@ -53,8 +53,8 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 	return lostRetained == c.LostRetained, nil
 }
 
-// inspect takes the first two steps of a round, which sends nothing.
-func inspect(ctx context.Context, groups Groups, group uint64, copied lineage.Point) (round.GroupStatus, round.Cut, error) {
+// Inspect takes the first two steps of a round, which sends nothing.
+func Inspect(ctx context.Context, groups Groups, group uint64, copied lineage.Point) (round.GroupStatus, round.Cut, error) {
 	capture, err := groups.Start(ctx, group, math.MaxUint64) // no queue has changed after that index
 	if err != nil {
 		return round.GroupStatus{}, round.Cut{}, err

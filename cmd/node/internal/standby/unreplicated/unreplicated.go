@@ -98,8 +98,8 @@ type Server struct {
 	Defined func(queue.ID) bool
 	// Feeders returns the queues that may have passed a copied message on to a queue that has lost messages, given the groups' positions.
 	Feeders func([]round.QueuePosition) map[queue.ID]bool
-	// LostRetained reports whether this cluster may have lost retained MQTT messages.
-	LostRetained func(context.Context) (bool, error)
+	// LostRetained reports whether this cluster may have lost retained MQTT messages, given pair.Promotion.RetainedEntry.
+	LostRetained func(context.Context, lineage.Point) (last lineage.Point, lost bool, err error)
 }
 
 // Serve handles one call, as standby.Link describes.
@@ -119,7 +119,7 @@ func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Resp
 	retained := retainedCopy{Index: promotion.RetainedIndex}
 	if r.History && len(promotion.History) > 0 {
 		h.Positions |= hasHistory
-		if retained.Lost, err = s.LostRetained(ctx); err != nil {
+		if _, retained.Lost, err = s.LostRetained(ctx, promotion.RetainedEntry); err != nil {
 			return fmt.Errorf("read the state of the retained MQTT messages: %w", err)
 		}
 	}

@@ -73,7 +73,9 @@ func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte)
 	server.Unlisted = func() (map[uint64]uint64, []uint64) { return maps.Collect(maps.All(w.removed)), nil }
 	server.Moves = func(context.Context) (map[queue.ID]uint64, error) { return map[queue.ID]uint64{11: w.moves}, nil }
 	server.Feeders = func([]round.QueuePosition) map[queue.ID]bool { return map[queue.ID]bool{w.feeder: true} }
-	server.LostRetained = func(context.Context) (bool, error) { return w.status.LostRetained > 0, nil }
+	server.LostRetained = func(context.Context, lineage.Point) (lineage.Point, bool, error) {
+		return lineage.Point{}, w.status.LostRetained > 0, nil
+	}
 	server.Defined = func(id queue.ID) bool { return id != w.undefined }
 	if err := server.Serve(ctx, bytes.NewReader(request), &out); err != nil {
 		return nil, err
