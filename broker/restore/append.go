@@ -13,7 +13,7 @@ import (
 
 // All backups of a fenced cluster's unreplicated messages have the same ID, and a resumed append skips as many messages as the queue has
 // loaded. The fenced cluster can drop a corrupt message in between, which would shift the others. The ID that a queue records for an
-// append therefore also depends on the number of messages:
+// append therefore also depends on the number of messages. It ignores the deduplication records after them, which an upgrade can add:
 //
 //	16 bits  appendTag
 //	16 bits  of the backup's ID, which depend only on the fencing
@@ -31,16 +31,16 @@ func (s *Service) recordedID(backup uint64, want Queue, have leader.RestoreStatu
 	if !want.Append || have.Backup == backup || s.requireLevel(level.Sixth) != nil {
 		return backup
 	}
-	return appendID(backup, want.Records())
+	return appendID(backup, want.Messages)
 }
 
 // status is like statusOf, but also knows the IDs of appends.
 func (s *Service) status(have leader.RestoreStatus, backup uint64, want Queue) Status {
-	id := s.recordedID(backup, want, have)
+	id, earlier := s.recordedID(backup, want, have), (have.Backup-backup)&math.MaxUint32 // the messages of the recorded attempt
 	switch {
 	case id == backup || !isAppend(have.Backup) || (have.Backup == id && !have.Complete):
 		return statusOf(have, id, want)
-	case have.Complete && have.Backup == appendID(backup, have.Loaded) && have.Loaded >= want.Records():
+	case have.Complete && have.Backup == appendID(backup, earlier) && have.Loaded >= earlier && earlier >= want.Messages:
 		return Status{State: Complete, Loaded: want.Messages} // the backup can only have lost messages since
 	case have.Loaded > 0 && (!have.Complete || have.Backup>>32 == id>>32):
 		return Status{State: Empty, Reason: fmt.Sprintf("has %d message(s) from an attempt that cannot be resumed, because the "+
