@@ -169,5 +169,5 @@ func (d dryReplicas) Recover(ctx context.Context, group uint64) (Remains, error)
 		return Remains{}, fmt.Errorf("queue group %d has not lost its majority", group)
 	}
 	dryrun.Unchecked(ctx, "whether the recovery source can rebuild the queue group")
-	return lost[i], nil
+	return lost[i], dryrun.CheckSource(ctx, lost[i].Heir)
 }

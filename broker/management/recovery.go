@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // Remains describes the surviving replicas of a queue group that has lost its majority.
@@ -66,6 +67,13 @@ func (s *groupAPI) listLost(w http.ResponseWriter, r *http.Request, _ api.Params
 }
 
 func (s *groupAPI) recoverGroup(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	body, err := api.Body(r)
+	if err != nil {
+		return err
+	}
+	if _, valid := body.OptionalString("recovery_source"); !valid {
+		return api.BadRequest(body.NotString("recovery_source"))
+	}
 	id, err := s.groupNamed(p)
 	if err != nil { // a removed group can be recovered from a replica that has gone back in time
 		lost, failed := s.replicas.Lost(r.Context())
@@ -78,7 +86,7 @@ func (s *groupAPI) recoverGroup(w http.ResponseWriter, r *http.Request, p api.Pa
 		}
 		id = lost[i].Group
 	}
-	left, err := s.replicas.Recover(r.Context(), id)
+	left, err := s.replicas.Recover(dryrun.ExpectSource(r.Context(), body["recovery_source"]), id)
 	if err != nil {
 		return api.Unavailable(err)
 	}

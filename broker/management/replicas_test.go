@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // fakeReplicas implements Replicas and records its calls.
@@ -48,7 +49,10 @@ func (s *fakeReplicas) Rebalance(context.Context) error { return s.tell("rebalan
 func (s *fakeReplicas) Lost(context.Context) ([]Remains, error) {
 	return []Remains{{Group: 7, Missing: []string{"n2", "n3"}, Heir: "n1"}}, s.refuse
 }
-func (s *fakeReplicas) Recover(_ context.Context, group uint64) (Remains, error) {
+func (s *fakeReplicas) Recover(ctx context.Context, group uint64) (Remains, error) {
+	if err := dryrun.CheckSource(ctx, "n1"); err != nil {
+		return Remains{}, err
+	}
 	return Remains{Group: group, Missing: []string{"n2", "n3"}, Heir: "n1"}, s.tell("recover", group, "")
 }
 
@@ -96,6 +100,13 @@ func TestQueueReplicaRoutes(t *testing.T) {
 		{name: "what is left is not known", method: "GET", path: "/api/warren/recovery", refuse: errors.New("n2 does not say"), code: 503, want: "n2 does not say"},
 		{name: "recover", method: "POST", path: "/api/warren/recovery/7", code: 200, want: `"queues":1`, told: []string{"recover 7 "}},
 		{name: "recover what is well", method: "POST", path: "/api/warren/recovery/7", refuse: errors.New("it has a majority"), code: 503, want: "majority", told: []string{"recover 7 "}},
+		{name: "recover with a null body", method: "POST", path: "/api/warren/recovery/7", body: "null", code: 200, told: []string{"recover 7 "}},
+		{name: "recover with dry_run", method: "POST", path: "/api/warren/recovery/7", body: `{"dry_run":true}`, code: 400},
+		{name: "the expected source", method: "POST", path: "/api/warren/dry-run/warren/recovery/7", body: `{"recovery_source":"n1"}`, code: 200},
+		{name: "another source", method: "POST", path: "/api/warren/dry-run/warren/recovery/7", body: `{"recovery_source":"n2"}`, code: 503, want: "is now"},
+		{name: "an unexpected source", method: "POST", path: "/api/warren/dry-run/warren/recovery/7", body: `{"recovery_source":""}`, code: 503, want: "is now"},
+		{name: "recover from the source", method: "POST", path: "/api/warren/recovery/7", body: `{"recovery_source":"n1"}`, code: 200, told: []string{"recover 7 "}},
+		{name: "recover from another source", method: "POST", path: "/api/warren/recovery/7", body: `{"recovery_source":"n2"}`, code: 503, want: "is now"},
 		{name: "recover no group", method: "POST", path: "/api/warren/recovery/70", code: 404},
 		{name: "rebalance", method: "POST", path: "/api/rebalance/queues", code: 204, told: []string{"rebalance 0 "}},
 	} {

@@ -35,7 +35,7 @@ func (s *groupAPI) routes() []api.Route {
 		},
 		{Match: "PUT /api/warren/groups/{group}/leader", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.leadGroup, Selects: true, Body: "node:string!"},
 		{Match: "GET /api/warren/recovery", Tag: api.Monitoring, Handler: s.listLost, Query: api.Listing, Response: []Remains{}},
-		{Match: "POST /api/warren/recovery/{group}", Tag: api.Administrator, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.recoverGroup, Response: Remains{}},
+		{Match: "POST /api/warren/recovery/{group}", Tag: api.Administrator, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.recoverGroup, Body: "recovery_source:string", Response: Remains{}},
 	}
 }
 

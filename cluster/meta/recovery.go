@@ -18,6 +18,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -87,7 +89,7 @@ func (gr *groupRecovery) ForceRecovery(ctx context.Context, group uint64) (Recov
 		return RecoveryPlan{}, fmt.Errorf("queue group %d: %w", group, ErrNotFound)
 	}
 	r, err := gr.planRecovery(ctx, g)
-	if err != nil {
+	if err = cmp.Or(err, dryrun.CheckSource(ctx, security.NodeName(r.Heir))); err != nil {
 		return r, err
 	}
 	return r, gr.forceRecovery(ctx, r)

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/dryrun"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -71,7 +73,15 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 		if g := single(); g.Life != 1 {
 			t.Errorf("it has begun again, though something is left: %+v", g)
 		}
-		r, err := c.leader().running().ForceRecovery(t.Context(), single().ID)
+		plans, err := c.leader().running().Lost(t.Context())
+		must(t, err)
+		planned := security.NodeName(plans[slices.IndexFunc(plans, func(r RecoveryPlan) bool { return r.Group == single().ID })].Heir)
+		for _, shown := range []string{"gone", ""} {
+			if _, err := c.leader().running().ForceRecovery(dryrun.ExpectSource(t.Context(), shown), single().ID); err == nil || single().Life != 1 {
+				t.Errorf("a recovery that expects the source %q: %v, %+v", shown, err, single())
+			}
+		}
+		r, err := c.leader().running().ForceRecovery(dryrun.ExpectSource(t.Context(), planned), single().ID)
 		if g := single(); err != nil || r.Heir == "" || g.Heir != r.Heir || g.Life != 2 || g.Empty {
 			t.Errorf("an operator has begun it again: %+v, %v; it is %+v", r, err, g)
 		}

@@ -80,3 +80,18 @@ func RefuseField(fields map[string]any) error {
 	}
 	return nil
 }
+
+type sourceKey struct{}
+
+// ExpectSource returns a context for a forced recovery whose preview has shown the given source: a node's name, or "" for none.
+func ExpectSource(ctx context.Context, source any) context.Context {
+	return context.WithValue(ctx, sourceKey{}, source)
+}
+
+// CheckSource fails if ctx expects another recovery source. An expected source of nil matches any.
+func CheckSource(ctx context.Context, source string) error {
+	if expected := ctx.Value(sourceKey{}); expected != nil && expected != source {
+		return fmt.Errorf("the recovery source is now %q instead of %q, so the queue group was not recovered; run recover_queues again", source, expected)
+	}
+	return nil
+}
