@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -56,7 +57,7 @@ func promoteCommand() *command {
 	return &command{
 		use: "promote --force [--allow-incomplete]", section: standbySection, tools: inCtl,
 		short: "Makes this standby the primary after the loss of the primary, which can lose messages",
-		long: "The command first prints the recovery point. Messages that the primary confirmed after it may be missing, and messages " +
+		long: "The command first prints the recovery point and the queues. Messages that the primary confirmed after that point may be missing, and messages " +
 			"that were acknowledged after it may be delivered again. Without --force, the command stops there. " +
 			"If the primary is running, use switchover, which loses nothing.\n\n" +
 			"The old primary is fenced as soon as the clusters reach each other. Until then, both can accept clients. " +
@@ -137,6 +138,8 @@ func promote(c *call, force, allowIncomplete bool) error {
 	case before.Role != rolePrimary || before.Serving: // the node decides about a primary whose promotion is unfinished
 		return outcomeFailure(exitUnavailable, "Only a standby or a fenced cluster can be promoted. "+describeRole(before), &before)
 	}
+	discard.List(c.ctx, c.node.Client, c.out.warn, "the promotion leaves out the messages that this cluster has not received", false,
+		func(discard.Queue) string { return "the other cluster, from which failback brings them" })
 	if !force && before.Role != roleStandby {
 		return outcomeFailure(exitUsage, "Nothing was changed. Pass --force only if the other cluster is lost.", &before)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -137,20 +138,6 @@ func readFlagFile(flag, path string) (string, error) {
 	return string(text), nil
 }
 
-// describeOverwrite says what --overwrite deletes. Counts that cannot be read are unknown, and do not prevent the command.
-func describeOverwrite(c *call, s standby.Status) string {
-	var o struct {
-		Objects struct{ Queues *int64 }   `json:"object_totals"`
-		Queues  struct{ Messages *int64 } `json:"queue_totals"`
-	}
-	text := "--overwrite deletes this cluster's definitions, users and messages, and copies the primary's (role: " + s.Role
-	if err := c.node.Get(c.ctx, "/api/overview", &o); err != nil {
-		return fmt.Sprintf("%s; cannot count its queues and messages: %v)", text, err)
-	}
-	count := func(n int64) string { return fmt.Sprint(n) }
-	return fmt.Sprintf("%s, queues: %s, messages: %s)", text, known(o.Objects.Queues, count), known(o.Queues.Messages, count))
-}
-
 func follow(c *call, o *followOptions, urls string) error {
 	if err := o.complete(c, urls); err != nil {
 		return err
@@ -171,7 +158,9 @@ func follow(c *call, o *followOptions, urls string) error {
 	}
 	if o.Overwrite {
 		const question = "Replace all definitions, users and messages of this cluster with those of %s?"
-		c.out.warn(describeOverwrite(c, s))
+		const copies = "the primary, only for the messages that it has received and not lost"
+		c.out.warn("--overwrite deletes this cluster's definitions, users and messages, and copies the primary's (role: " + s.Role + ")")
+		discard.List(c.ctx, c.node.Client, c.out.warn, "--overwrite deletes all messages", true, func(discard.Queue) string { return copies })
 		if s.NeverServed {
 			c.out.warn("this deletes the last copy of any messages that the primary has lost; use failback instead, which checks that")
 		} else if s.Role == roleFenced {

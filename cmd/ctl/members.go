@@ -1,10 +1,12 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -158,7 +160,7 @@ func joiningCommands() []*command {
 		{
 			use: "reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Removes the node from its cluster and resets it to an empty node",
 			long: "Run stop_app before this command and start_app after it. The node's replicas move to other nodes first, so durable queues lose no messages. " +
-				"The command refuses to reset a standalone node that has data; use force_reset for that.\n\n" +
+				"The command refuses to reset a standalone node that has data; use force_reset for that. Both commands list the queues that can lose messages.\n\n" +
 				"If the node is configured with seeds, it joins the seed nodes' cluster again after the reset.",
 			run: func(c *call, _ []string) error { return resetNode(c, "Resetting node %s ...", false) },
 		},
@@ -172,9 +174,16 @@ func joiningCommands() []*command {
 }
 
 func resetNode(c *call, banner string, force bool) error {
-	if _, err := c.announce(banner); err != nil {
+	name, err := c.announce(banner)
+	if err != nil {
 		return err
 	}
+	discard.List(c.ctx, c.node.Client, c.out.warn, "the reset deletes the messages on node "+name+" that it cannot move", true, func(q discard.Queue) string {
+		if (q.Group == 0 && q.Node == name) || (force && slices.Contains(q.Members, name)) {
+			return cmp.Or(strings.Join(slices.DeleteFunc(q.Online, func(n string) bool { return n == name }), ", "), "none") + " running"
+		}
+		return ""
+	})
 	return reinitialize(c, "/reset", control.ResetRequest{Force: force})
 }
 

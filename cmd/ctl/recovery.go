@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -19,10 +20,10 @@ func recoveryCommands() []*command {
 	return []*command{{
 		use: "recover_queues [--force]", section: replication, tools: inCtl | inQueues,
 		short: "Lists or recovers queues that have permanently lost a majority of their replicas",
-		long: "Without --force, the command only lists the affected queue groups and their missing nodes. Try to restart those nodes first: " +
+		long: "Without --force, the command only lists the affected queue groups, their queues and their missing nodes. Try to restart those nodes first: " +
 			"once a majority of replicas is running, the queues recover automatically and lose nothing.\n\n" +
 			"With --force, each group continues from the surviving replica that has the longest log. " +
-			"Messages stored only on the missing nodes are lost, and some other messages may be delivered again.\n\n" +
+			"Messages stored only on the missing nodes are lost, and some other messages may be delivered again. The node refuses if that replica is no longer the listed one.\n\n" +
 			"If a missing node returns, it discards its replicas of these queues. " +
 			"Do not let it run partitioned from the cluster: messages published to it would be lost.",
 		flags: func(f *pflag.FlagSet) {
@@ -101,14 +102,23 @@ func recoverQueues(c *call, force bool) error {
 	if err := c.node.Get(c.ctx, path, &lost); err != nil {
 		return err
 	}
-	if force && len(lost) == 0 {
+	copies, names := map[uint64]string{}, map[uint64][]row{}
+	for _, g := range lost {
+		copies[g.Group] = fmt.Sprintf("%s (recovery source of queue group %d)", cmp.Or(g.Source, "none"), g.Group)
+	}
+	if len(lost) > 0 { // a group without a leader has no counts
+		discard.List(c.ctx, c.node.Client, c.out.warn, "forced recovery can erase messages", false, func(q discard.Queue) string {
+			names[q.Group] = append(names[q.Group], row{"vhost": q.VHost, "name": q.Name})
+			return copies[q.Group]
+		})
+	} else if force {
 		c.out.note("No queue group has lost its majority. Nothing was changed.")
 	}
 	rows := make([]row, len(lost))
 	for i, g := range lost {
 		c.out.warn(g.Erases())
 		if force {
-			if err := c.node.Post(c.ctx, path+"/"+fmt.Sprint(g.Group), nil, &g); err != nil {
+			if err := c.node.Post(c.ctx, path+"/"+fmt.Sprint(g.Group), row{"recovery_source": g.Source}, &g); err != nil {
 				return err
 			}
 			if !c.dryRun {
@@ -116,10 +126,11 @@ func recoverQueues(c *call, force bool) error {
 			}
 		}
 		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "recovery_source": g.Source, "goes_on_with": g.Source}
+		rows[i]["affected_queues"] = append([]row{}, names[g.Group]...)
 	}
 	switch c.out.formatted() { // goes_on_with is the deprecated name of recovery_source
 	case "json":
-		return c.out.rows(columns("group queues missing goes_on_with recovery_source"), rows)
+		return c.out.rows(columns("group queues missing goes_on_with recovery_source affected_queues"), rows)
 	case "csv", "erlang":
 		return c.out.rows(columns("group queues missing goes_on_with"), rows)
 	}

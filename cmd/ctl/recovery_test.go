@@ -10,9 +10,9 @@ func TestRecoverQueuesCommandReportsWhichMessagesWouldBeLost(t *testing.T) {
 	for plan, want := range map[string]string{
 		`"missing":["n2","n3"],"heir":"n1"`:                       "erases the messages that are stored only on n2, n3.",
 		`"heir":"n1","lost_segments":2,"lost_segment_messages":9`: "will wait for up to 9 stream messages in 2 segment files",
-		`"queues":1`: "erases ALL messages of its queue, because",
-		`"queues":0`: "erases ALL messages of its orphaned queues",
-		`"missing":["n1"],"emptied_queues":["q"]`:                              "erases ALL messages of its 2 queues, because no usable replica is running (including q).",
+		`"queues":1`:       "erases ALL messages of its queue, because",
+		`"queues":0`:       "erases ALL messages of its orphaned queues",
+		`"missing":["n1"]`: "erases ALL messages of its 2 queues, because no usable replica is running.",
 		`"missing":["n1"],"corrupt":["n1"],"heir":"n1","unreadable_entries":3`: "erases the publishes and acknowledgements in the last 3 log entries on n1. The corrupt data on n1",
 	} {
 		answers := map[string]string{"GET /api/warren/recovery": `[{"group":7,"queues":2,` + plan + `}]`}

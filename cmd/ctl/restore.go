@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 	"github.com/warrenmq/warren/cmd/restore"
 )
 
@@ -88,6 +89,9 @@ func restoreBackup(c *call, file io.ReadSeeker, size int64, opts restore.Options
 	opts.DryRun = c.dryRun
 	opts.Progress = progress.show
 	opts.Warn = func(text string) { progress.clear(); c.out.warn(text) }
+	opts.Deleting = func(vhost, name string, messages *uint64) {
+		opts.Warn(discard.Describe("--overwrite deletes the current messages", "only backups", discard.Queue{Name: name, VHost: vhost, Messages: messages}))
+	}
 	result, err := restore.Run(c.ctx, c.node.Client, file, opts)
 	progress.clear()
 	switch {

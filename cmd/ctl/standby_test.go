@@ -40,7 +40,7 @@ func TestStandbyCommands(t *testing.T) {
 		{"follow https://u:hunter2@a,https://b --overwrite -y", fencedJSON, copyingJSON, put + `,"overwrite":true}`, 0, "standby of"},
 		{"follow https://u:hunter2@a,https://b", unpairedJSON, `409 {"reason":"not empty"}`, put + "}", exitUnavailable, "not empty"},
 		{"follow https://u:hunter2@a --overwrite", fencedJSON, "", "", exitUsage, "Pass --yes"},
-		{"follow https://u:hunter2@a --overwrite --dry-run", fencedJSON, "", "", 0, "role: fenced, queues: 2, messages: 7"},
+		{"follow https://u:hunter2@a --overwrite --dry-run", fencedJSON, "", "", 0, "(role: fenced)"},
 		{"follow https://u:hunter2@a --overwrite --dry-run", promotedJSON, "", "", exitUnavailable, "is the primary"},
 		{"follow https://u:hunter2@a --recopy", followingJSON, "", "", exitUsage, "Pass --yes"},
 		{"follow https://u:hunter2@a,https://b --recopy -y", followingJSON, followingJSON, put + `,"recopy":true}`, 0, "standby of"},
@@ -87,7 +87,6 @@ func TestStandbyCommands(t *testing.T) {
 		{"standby_status --formatter csv", copyingJSON, "", "", 0, "unknown"},
 	} {
 		f := &fake{answers: map[string]string{getStandby: c.status}}
-		f.answers["GET /api/overview"] = `{"object_totals":{"queues":2},"queue_totals":{"messages":7}}`
 		if words := strings.Fields(c.change); len(words) > 0 {
 			f.answers[words[0]+" "+words[1]] = c.response
 		}

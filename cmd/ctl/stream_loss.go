@@ -1,11 +1,13 @@
 package ctl
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 )
@@ -39,8 +41,9 @@ func giveUp(c *call, stream string, force bool) (err error) {
 	if err != nil {
 		return streamFailure(c, err, stream)
 	}
-	rows := make([]row, len(files))
+	rows, messages, silent := make([]row, len(files)), uint64(0), []string(nil)
 	for i, f := range files {
+		messages, silent = messages+f.Messages, append(silent, f.WaitingFor...)
 		rows[i] = row{
 			"file": f.File, "condition": f.Condition, "messages": f.Messages, "offsets": f.OffsetsText(),
 			"waiting_for": strings.Join(f.WaitingFor, " "),
@@ -56,6 +59,8 @@ func giveUp(c *call, stream string, force bool) (err error) {
 		c.out.warn("The cluster's upgrade is not finished. Messages that are given up now cannot return, even if you put their file back.")
 	}
 	if len(files) > 0 {
+		copies := "none readable; nodes that did not respond: " + cmp.Or(strings.Join(slices.Compact(slices.Sorted(slices.Values(silent))), ", "), "none")
+		c.out.warn(discard.Describe("--force gives up unavailable messages", copies, discard.Queue{Name: stream, VHost: c.vhost, Messages: &messages}))
 		// The hint is optional, and needs a tag that the user may not have.
 		if s, err := standbyStatus(c.ctx, c); err == nil && s.Role == rolePrimary && s.State != standby.Diverged {
 			c.out.warn(health.LossRemedy(s.KeepsLosses))

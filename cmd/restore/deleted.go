@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// countDeleted counts the messages in the queues and delayed-message exchanges that the restore would replace.
-func (r *run) countDeleted(ctx context.Context, objects []restore.Queue) error {
+// countDeleted reports and counts the messages in the queues and delayed-message exchanges that the restore would replace.
+func (r *run) countDeleted(ctx context.Context, objects []restore.Queue) (total uint64, _ error) {
 	for _, o := range objects {
 		path := control.Path("queues", o.VHost, o.Name.Name) + "?columns=messages,messages_scheduled,messages_dlx"
 		if o.Exchange {
@@ -29,16 +29,16 @@ func (r *run) countDeleted(ctx context.Context, objects []restore.Queue) error {
 		}
 		switch {
 		case ctx.Err() != nil:
-			return ctx.Err()
-		case err != nil: // a restore needs no access to the virtual host, but this request does
-			r.Warn(fmt.Sprintf("cannot count the messages of %v, which would be deleted: %v", o.Name, err))
-		case o.Exchange:
-			r.result.WouldDelete += counts.Delayed
-		case counts.Messages == nil:
-			r.Warn(fmt.Sprintf("cannot count the messages of %v, which would be deleted: its leader did not report them", o.Name))
-		default:
-			r.result.WouldDelete += *counts.Messages + counts.Scheduled + counts.DeadLetters
+			return 0, ctx.Err()
+		case o.Exchange && (err != nil || counts.Delayed > 0):
+			r.Warn(fmt.Sprintf("--overwrite deletes any delayed messages of %v", o.Name))
+		case counts.Messages != nil: // a restore needs no access to the virtual host, but this request does
+			*counts.Messages += counts.Scheduled + counts.DeadLetters
+			total += *counts.Messages
+		}
+		if total += counts.Delayed; !o.Exchange && r.Deleting != nil {
+			r.Deleting(o.VHost, o.Name.Name, counts.Messages)
 		}
 	}
-	return nil
+	return total, nil
 }

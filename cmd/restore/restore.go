@@ -54,6 +54,8 @@ type Options struct {
 	CheckLimits func(queue.Settings) error
 
 	Warn func(text string)
+	// Deleting, if set, gets each queue to replace before anything is changed, also in a dry run. An unknown message count is nil.
+	Deleting func(vhost, queue string, messages *uint64)
 	// Progress is called with the current phase and the read offset in the file. It is never called concurrently.
 	Progress func(phase string, offset int64)
 }
@@ -143,16 +145,17 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	for _, text := range p.warnings {
 		r.Warn(text)
 	}
+	deleted, err := r.countDeleted(ctx, p.deletions)
+	if err != nil {
+		return nil, err
+	}
 	r.result.Skipped = p.complete
 	if r.DryRun {
 		if err := r.warnOfReplicas(ctx, &p); err != nil {
 			return nil, err
 		}
 		r.result.Definitions, r.result.Replaced = len(p.definitions)+len(p.bindings)+len(p.login), len(p.deletions)
-		r.result.AlreadyLoaded = r.alreadyLoaded()
-		if err := r.countDeleted(ctx, p.deletions); err != nil {
-			return nil, err
-		}
+		r.result.AlreadyLoaded, r.result.WouldDelete = r.alreadyLoaded(), deleted
 		for _, q := range p.queues {
 			r.status[q.Name] = restore.Status{State: restore.Complete}
 		}

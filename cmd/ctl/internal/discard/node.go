@@ -24,10 +24,7 @@ func Node(ctx context.Context, c *control.Client, node string, replaced bool) (w
 		ID       uint64
 		Replicas []replica
 	}
-	var queues []struct {
-		Name, VHost string
-		Group       uint64
-	}
+	var queues []Queue
 	if err := cmp.Or(c.Get(ctx, control.Path("warren", "groups"), &groups), c.Get(ctx, control.Path("queues")+"?columns=name,vhost,group&disable_stats=true", &queues)); err != nil {
 		return []string{fmt.Sprintf("cannot list the messages that only node %s may have: %v", node, err)}
 	}

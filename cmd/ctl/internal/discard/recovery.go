@@ -16,11 +16,10 @@ type Plan struct {
 	Source  string `json:"heir"` // the surviving replica to recover from; "heir" is deprecated, but every server version sends it
 
 	Corrupt           []string
-	UnreadableEntries uint64   `json:"unreadable_entries"`
-	EmptiedQueues     []string `json:"emptied_queues"`
-	StoresRetained    bool     `json:"stores_retained_messages"`
-	LostSegments      uint64   `json:"lost_segments"`
-	LostMessages      uint64   `json:"lost_segment_messages"`
+	UnreadableEntries uint64 `json:"unreadable_entries"`
+	StoresRetained    bool   `json:"stores_retained_messages"`
+	LostSegments      uint64 `json:"lost_segments"`
+	LostMessages      uint64 `json:"lost_segment_messages"`
 }
 
 // Erases describes the data that a forced recovery destroys.
@@ -30,11 +29,7 @@ func (p Plan) Erases() string {
 	var parts []string
 	switch {
 	case p.Source == "":
-		all := p.allMessages() + ", because no usable replica is running"
-		if len(p.EmptiedQueues) > 0 {
-			all += " (including " + strings.Join(p.EmptiedQueues, ", ") + ")"
-		}
-		parts = append(parts, all)
+		parts = append(parts, p.allMessages()+", because no usable replica is running")
 	case len(others) > 0:
 		parts = append(parts, "the messages that are stored only on "+strings.Join(others, ", "))
 	}

@@ -1,0 +1,60 @@
+package discard
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// Queue is a queue that may lose messages.
+type Queue struct {
+	Name, VHost, Node string
+	Group             uint64 // 0 if the queue is not replicated
+	Members, Online   []string
+	Messages          *uint64 // nil if unknown
+	Scheduled         uint64  `json:"messages_scheduled"`
+	DeadLetters       uint64  `json:"messages_dlx"`
+}
+
+// Describe returns the warning for an action that discards messages of the given queues.
+func Describe(action, copies string, queues ...Queue) string {
+	names := make([]string, len(queues))
+	for i, q := range queues {
+		count := "unknown"
+		if q.Messages != nil {
+			count = fmt.Sprint(*q.Messages + q.Scheduled + q.DeadLetters)
+		}
+		names[i] = fmt.Sprintf("'%s' in vhost '%s' (messages: %s)", q.Name, q.VHost, count)
+	}
+	return fmt.Sprintf("%s. Queues: %s. Other copies: %s.", action, strings.Join(names, ", "), copies)
+}
+
+// List warns of the queues that an action affects. The function copies names a queue's other copies, or returns "" if it is not affected.
+// The listing must not prevent the action, so a failure is only a warning, and at least half of the time until the deadline remains.
+func List(ctx context.Context, c *control.Client, warn func(string), action string, counted bool, copies func(Queue) string) {
+	limit := 15 * time.Second
+	if deadline, set := ctx.Deadline(); set {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	const path = "/api/queues?columns=name,vhost,node,group,members,online,messages,messages_scheduled,messages_dlx&disable_stats="
+	var queues []Queue
+	if err := c.Get(ctx, fmt.Sprint(path, !counted), &queues); err != nil {
+		warn(fmt.Sprintf("%s. Cannot list the queues: %v", action, err))
+	}
+	byCopies := map[string][]Queue{}
+	for _, q := range queues {
+		text := copies(q)
+		byCopies[text] = append(byCopies[text], q)
+	}
+	delete(byCopies, "")
+	for _, text := range slices.Sorted(maps.Keys(byCopies)) {
+		warn(Describe(action, text, byCopies[text]...))
+	}
+}
