@@ -37,6 +37,7 @@ type Details struct {
 	Resource Resource
 	Argument string // the name of a refused argument
 	Fault    string // the text after the argument's name, for a protocol that has another name for the argument
+	Remedy   any    // a pointer that package remedy sets and reads
 }
 
 // Carrier holds the details inside an error of a released type, whose callers may use a type assertion. Embed it under an unexported alias.
@@ -80,7 +81,7 @@ func With(err error, d Details) error {
 		return err
 	}
 	had := Of(err)
-	d = Details{cmp.Or(d.Code, had.Code), cmp.Or(d.Resource, had.Resource), cmp.Or(d.Argument, had.Argument), cmp.Or(d.Fault, had.Fault)}
+	d = Details{cmp.Or(d.Code, had.Code), cmp.Or(d.Resource, had.Resource), cmp.Or(d.Argument, had.Argument), cmp.Or(d.Fault, had.Fault), cmp.Or(d.Remedy, had.Remedy)}
 	_, wrapped := err.(*detailed) // may be a sentinel, which errors.Is must still find
 	if _, embeds := err.(Error); wrapped || !embeds {
 		return &detailed{err, Carrier{d}}
