@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/internal/dryrun"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // AdminCommand is an admin command for one node. Its value is the command's name in the audit log. A command's effect lasts until the node
@@ -138,7 +139,7 @@ func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Param
 	case errors.Is(err, ErrNodeRunning):
 		return api.NewError(http.StatusConflict, "conflict", err.Error())
 	case errors.Is(err, ErrNeeded):
-		return api.NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error())
+		return remedy.With(api.NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error()), remedy.Run("", "remove_node -- %s", p["node"]))
 	default:
 		return api.Unavailable(err)
 	}

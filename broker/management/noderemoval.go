@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -141,7 +142,7 @@ func (s *nodeRemovalAPI) start(w http.ResponseWriter, r *http.Request, p api.Par
 	node, discard := before.Node, r.URL.Query().Get("delete_non_durable") == "true"
 	if before.State == removalNotStarted && before.Obstacle == "" && !discard {
 		if loss := before.NonDurable.loss(node); loss != "" {
-			return api.NewError(http.StatusPreconditionFailed, "precondition_failed", loss)
+			return remedy.With(api.NewError(http.StatusPreconditionFailed, "precondition_failed", loss), remedy.Run(remedy.Intended, "remove_node --delete-non-durable -- %s", node))
 		}
 	}
 	s.audit.Record(r, "node.remove", "node", node, "delete_non_durable", discard) // record first: the removal may start despite an error
@@ -176,8 +177,9 @@ func (s *nodeRemovalAPI) forgetDirectories(w http.ResponseWriter, r *http.Reques
 	removed, err := s.forgetReplaced(r.Context(), node, force)
 	switch {
 	case errors.Is(err, ErrNeeded):
-		return api.NewError(http.StatusPreconditionFailed, "precondition_failed",
-			"an earlier data directory of node "+node+" may hold the only copy of messages; start the node on that directory, or use force if it is lost")
+		return remedy.With(api.NewError(http.StatusPreconditionFailed, "precondition_failed",
+			"an earlier data directory of node "+node+" may hold the only copy of messages; start the node on that directory, or use force if it is lost"),
+			remedy.Run(remedy.DataLost, "forget_cluster_node --replaced --force -- %s", node))
 	case err != nil:
 		return api.Unavailable(err)
 	}
@@ -210,7 +212,7 @@ func removalError(err error) error {
 	case errors.Is(err, ErrUnknownNode):
 		return api.ErrMissing
 	case errors.Is(err, ErrNotRemoved):
-		return api.NewError(http.StatusConflict, "conflict", err.Error())
+		return remedy.With(api.NewError(http.StatusConflict, "conflict", err.Error()), remedy.Of(err)...)
 	}
 	return api.Unavailable(err)
 }

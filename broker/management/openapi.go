@@ -64,6 +64,7 @@ var anyRefusal = map[int]string{
 func refusalsIn(named schemas) object {
 	problems := object{"anyOf": []any{
 		named.of(reflect.TypeFor[api.Problem]()), named.of(reflect.TypeFor[api.MemberProblem]()), named.of(reflect.TypeFor[failure]()),
+		named.of(reflect.TypeFor[api.DetailedProblem]()),
 	}}
 	list := make(object)
 	for code, text := range anyRefusal {

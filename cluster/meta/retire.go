@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/placement"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/remedy"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -232,11 +233,12 @@ func (v *view) obstacle(id string, voters []string) error {
 
 func (v *view) errNoMajority(g GroupInfo) error {
 	down := slices.DeleteFunc(v.down(g.Replicas), func(id string) bool { return slices.Contains(v.forgotten, id) })
+	recovery := remedy.Run(remedy.DataLost, "recover_queues --force")
 	if len(down) == 0 {
-		return fmt.Errorf("queue group %d lost its majority when other nodes were removed; see recover_queues", g.ID)
+		return remedy.With(fmt.Errorf("queue group %d lost its majority when other nodes were removed; see recover_queues", g.ID), recovery)
 	}
-	return fmt.Errorf("queue group %d has no majority, so its messages cannot be copied; start %s. If that is impossible, see recover_queues",
-		g.ID, names(down))
+	return remedy.With(fmt.Errorf("queue group %d has no majority, so its messages cannot be copied; start %s. If that is impossible, see recover_queues",
+		g.ID, names(down)), recovery)
 }
 
 // down returns those of the given nodes that are not running.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // ErrUnreachable means that the request got no response from the node.
@@ -259,11 +260,13 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 // refusalOf returns a *Refusal that carries the response's error code.
 func refusalOf(path string, resp *http.Response, body []byte) error {
 	r := &Refusal{Code: resp.StatusCode, Reason: refusalText(resp.StatusCode, body), Body: body, Path: path}
+	var advice struct{ Commands []remedy.Command }
+	_ = json.Unmarshal(body, &advice)   // a body in another form has no commands
 	var problem struct{ Reason string } // r.Reason may be the longer detail
 	if json.Unmarshal(body, &problem) != nil {
 		problem.Reason = r.Reason
 	}
-	return errcode.Received(errcode.Code(resp.Header.Get(errcode.Header)), problem.Reason).Wrap(r)
+	return remedy.With(errcode.Received(errcode.Code(resp.Header.Get(errcode.Header)), problem.Reason).Wrap(r), advice.Commands...)
 }
 
 func refusalText(code int, body []byte) string {

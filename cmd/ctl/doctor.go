@@ -43,6 +43,7 @@ type finding struct {
 	Clients    []findingClient `json:"clients,omitempty"`
 	Remedy     string          `json:"remedy"`
 	SilencedBy string          `json:"silenced_by,omitempty"`
+	Commands   []any           `json:"commands,omitempty"`
 }
 
 type findingClient struct {

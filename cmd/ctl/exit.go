@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // The exit codes of rabbitmqctl, which follow sysexits(3).
@@ -58,9 +59,13 @@ const noRoute = "The node does not support this command. Upgrade the node, or ch
 
 func (f *failure) Error() string { return f.text }
 
-// output returns the text to write to standard error.
-func (f *failure) output(formatter string) string {
-	switch {
+// output returns the text to write to standard error. With --formatter json, the commands of cause extend the JSON object, or follow the text as one.
+func (f *failure) output(formatter string, cause error) string {
+	switch commands, _ := encode(row{"commands": remedy.Of(cause)}); { // cannot fail for strings
+	case formatter == "json" && remedy.Of(cause) != nil && f.json != nil:
+		return strings.TrimSuffix(f.output(formatter, nil), "}") + "," + string(commands[1:])
+	case formatter == "json" && remedy.Of(cause) != nil:
+		return f.output(formatter, nil) + "\n" + string(commands)
 	case formatter == "json" && f.json != nil:
 		if b, err := encode(f.json); err == nil {
 			return string(b)

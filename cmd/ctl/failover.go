@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -116,7 +117,7 @@ func promote(c *call, force, allowIncomplete bool) error {
 	if err != nil {
 		return err
 	}
-	request := standby.PromoteRequest{Force: true}
+	request, forced := standby.PromoteRequest{Force: true}, remedy.Run(remedy.OtherClusterLost, "promote --force")
 	switch {
 	case before.Role == roleFenced:
 		c.out.warn("this cluster is fenced, and lacks everything that the other cluster has accepted since. " +
@@ -132,19 +133,20 @@ func promote(c *call, force, allowIncomplete bool) error {
 		c.out.warn("this standby has no recovery point, so any messages, definitions and users may be missing or out of date.")
 		request.AllowIncomplete = true
 	case before.Role == roleStandby:
-		return outcomeFailure(exitUnavailable, "The first copy is incomplete, so there is no recovery point. Nothing was changed.\n"+
+		return remedy.With(outcomeFailure(exitUnavailable, "The first copy is incomplete, so there is no recovery point. Nothing was changed.\n"+
 			"The copy continues when the primary is back. If the primary is lost for good, add --allow-incomplete to open this cluster "+
-			"with what it has. You can then restore a backup.", &before)
+			"with what it has. You can then restore a backup.", &before), remedy.Run(remedy.OtherClusterLost, "promote --force --allow-incomplete"))
 	case before.Role != rolePrimary || before.Serving: // the node decides about a primary whose promotion is unfinished
 		return outcomeFailure(exitUnavailable, "Only a standby or a fenced cluster can be promoted. "+describeRole(before), &before)
 	}
 	discard.List(c.ctx, c.node.Client, c.out.warn, "the promotion leaves out the messages that this cluster has not received", false,
 		func(discard.Queue) string { return "the other cluster, from which failback brings them" })
 	if !force && before.Role != roleStandby {
-		return outcomeFailure(exitUsage, "Nothing was changed. Pass --force only if the other cluster is lost.", &before)
+		return remedy.With(outcomeFailure(exitUsage, "Nothing was changed. Pass --force only if the other cluster is lost.", &before), forced)
 	}
 	if !force {
-		return outcomeFailure(exitUsage, "Nothing was changed. Pass --force to promote, or use switchover if the primary is running.", &before)
+		return remedy.With(outcomeFailure(exitUsage, "Nothing was changed. Pass --force to promote, or use switchover if the primary is running.", &before),
+			forced, remedy.Run(remedy.Intended, "switchover --yes"))
 	}
 	s, err := becomePrimary(c.ctx, c, before, "promote", request)
 	if request.AllowIncomplete && refusedWith(err, http.StatusBadRequest) != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 const (
@@ -283,7 +284,7 @@ func removalFailure(c *call, err error, name string) error {
 		}
 		return &failure{code: exitUnavailable, text: "Node '" + name + "' is not in the cluster.", remedy: "cluster_status lists the members."}
 	case refused && r.Code == http.StatusPreconditionFailed:
-		return &failure{code: exitUnavailable, text: r.Reason, remedy: nonDurableRemedy}
+		return remedy.With(&failure{code: exitUnavailable, text: r.Reason, remedy: nonDurableRemedy}, remedy.Of(err)...)
 	}
 	return err
 }

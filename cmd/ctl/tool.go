@@ -44,7 +44,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 		return 0
 	}
 	f := t.failureOf(err).wordedFor(t.Program)
-	if text := f.output(t.formatter); text != "" {
+	if text := f.output(t.formatter, err); text != "" {
 		fmt.Fprintln(t.Err, printable(text))
 	}
 	if hint := f.hint(); hint != "" && t.formatter != "json" {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
 
@@ -62,7 +63,8 @@ type Status struct {
 
 	LocalUsers []string `json:"local_users"` // the users that are not copied
 
-	Checks []Check `json:"checks,omitempty"` // only in the response to a switchover or to follow
+	Checks   []Check          `json:"checks,omitempty"`   // only in the response to a switchover or to follow
+	Commands []remedy.Command `json:"commands,omitempty"` // the changing commands that LastError advises
 }
 
 // QueueBehind is a queue that keeps the recovery point from advancing.
@@ -88,7 +90,7 @@ func Describe(s pair.State, now time.Time) Status {
 	}
 	status.PublishersBlocked, status.FormerStandbyPromoted = BlocksPublishers(s, now), s.FormerPromoted()
 	status.MaxLagSuspended, status.NeverServed = s.Role == pair.Primary && s.MaxLagSuspended, s.NeverServed()
-	status.OthersRecoveryPoint = p.Behind.Point.UTC()
+	status.OthersRecoveryPoint, status.Commands = p.Behind.Point.UTC(), s.Remedy(status.LastError)
 	at := s.Promotion.At
 	if s.Role == pair.Fenced {
 		at = s.ClosedAt

@@ -2,7 +2,10 @@ package pair
 
 import (
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // Behind describes the queues that keep the recovery point from advancing, while the standby goes on copying the others. It needs level 7.
@@ -31,11 +34,32 @@ func (p *Progress) Problem() string {
 	case p.Error != "":
 		return p.Error
 	case len(b.Held) > 0:
-		return fmt.Sprintf("%s; copying has stopped for %d queue(s). To keep the messages of both clusters, run promote --force on the "+
-			"standby, and then failback on the other cluster. To discard only these copies and make them again, repeat the standby's "+
-			"follow command with --recopy", b.Reason, len(b.Held))
+		return fmt.Sprintf("%s; copying has stopped for %d queue(s). %s", b.Reason, len(b.Held), heldAdvice)
 	case !b.Point.IsZero():
 		return "a queue group is unavailable, so only the other groups' queues are copied; run doctor on both clusters"
 	}
 	return ""
+}
+
+// The advice for a copy that has stopped. Progress stores only text, so Remedy looks for these texts.
+const (
+	keepBoth      = "To keep the messages of both clusters, run promote --force on the standby, and then failback on the other cluster. "
+	heldAdvice    = keepBoth + "To discard only these copies and make them again, repeat the standby's follow command with --recopy"
+	StopAdvice    = keepBoth + "To discard the standby's data, repeat its follow command with --overwrite"
+	OwnLossAdvice = "Keep using the primary, and make a new copy: repeat the standby's follow command with --overwrite. " +
+		"That discards the standby's data, so back it up first if the primary has lost messages too"
+)
+
+// Remedy returns the commands that a text with the result of Progress.Problem advises.
+func (s *State) Remedy(problem string) []remedy.Command {
+	run, primary := remedy.Run, s.Role != Standby
+	switch promote, failback := run("", "promote --force").OnOther(primary), run("", "failback --yes").OnOther(!primary); {
+	case strings.Contains(problem, heldAdvice):
+		return []remedy.Command{promote, failback, run(remedy.Intended, "follow URL --recopy --yes").OnOther(primary)}
+	case strings.Contains(problem, StopAdvice):
+		return []remedy.Command{promote, failback, run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
+	case strings.Contains(problem, OwnLossAdvice):
+		return []remedy.Command{run("", "backup FILE").OnOther(primary), run("", "follow URL --overwrite --yes").OnOther(primary)}
+	}
+	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // Offer is a cluster's request to be a primary's standby. Both clusters derive their states from it.
@@ -43,13 +45,14 @@ type Acceptance struct {
 func (s *State) CheckFollow(overwrite bool) (newCopy bool, err error) {
 	switch {
 	case s.Role == Primary:
-		return false, fmt.Errorf("this cluster is the primary of %q; to make it a standby, run switchover on that cluster, "+
-			"or run forget_standby here first", s.Peer.Name)
+		return false, remedy.With(fmt.Errorf("this cluster is the primary of %q; to make it a standby, run switchover on that cluster, "+
+			"or run forget_standby here first", s.Peer.Name),
+			remedy.Run(remedy.Intended, "switchover --yes").OnOther(true), remedy.Run(remedy.OtherClusterLost, "forget_standby --yes"))
 	case s.Role == Fenced && !overwrite:
-		return false, errors.New("this cluster is fenced, and may have messages that were never copied; " +
-			"run failback, or save them with backup --unreplicated and then run follow with --overwrite")
+		return false, remedy.With(errors.New("this cluster is fenced, and may have messages that were never copied; "+
+			"run failback, or save them with backup --unreplicated and then run follow with --overwrite"), remedy.Run("", "failback --yes"))
 	case s.Role == Standby && s.Switchover.Active:
-		return false, errors.New("a switchover is in progress; wait for it, or run switchover --abort")
+		return false, remedy.With(errors.New("a switchover is in progress; wait for it, or run switchover --abort"), remedy.Run(remedy.Lasts, "switchover --abort"))
 	}
 	return overwrite || s.Role == None, nil
 }

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
-var errIncomplete = errors.New("the first copy is not complete, so this standby has no recovery point; " +
-	"wait until standby_status shows one. If the primary is lost, promote --force --allow-incomplete opens this cluster with what it has")
+var errIncomplete = remedy.With(errors.New("the first copy is not complete, so this standby has no recovery point; "+
+	"wait until standby_status shows one. If the primary is lost, promote --force --allow-incomplete opens this cluster with what it has"),
+	remedy.Run(remedy.OtherClusterLost, "promote --force --allow-incomplete"))
 
 // CheckStandby returns an error unless the cluster is a standby, which is where a switchover is run.
 func (s *State) CheckStandby() error {
@@ -28,7 +31,7 @@ func (s *State) BeginSwitchover(deadline time.Time) error {
 	case s.Switchover.Active:
 		return nil
 	case s.Progress.NeedsOperator():
-		return fmt.Errorf("a switchover is not possible: %s", s.Progress.Problem())
+		return remedy.With(fmt.Errorf("a switchover is not possible: %s", s.Progress.Problem()), s.Remedy(s.Progress.Problem())...)
 	case !s.Progress.Copied():
 		return errIncomplete
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -38,10 +39,11 @@ type Problem struct {
 	Reason string `json:"reason"`
 }
 
-// DetailedProblem is an error response body with an extra explanation, which RabbitMQ gives only in its command-line tools.
+// DetailedProblem is an error response body with an extra explanation, which RabbitMQ gives only in its command-line tools, or with commands.
 type DetailedProblem struct {
 	Problem
-	Detail string `json:"detail,omitempty"`
+	Detail   string           `json:"detail,omitempty"`
+	Commands []remedy.Command `json:"commands,omitempty"`
 }
 
 // MemberProblem is the body of a 400 response about one field of the request. See BadField.
@@ -136,7 +138,9 @@ func WriteError(w http.ResponseWriter, err error) {
 	if e.retry {
 		w.Header().Set("Retry-After", "1")
 	}
-	if e.Body != nil {
+	if problem, ok := e.Body.(Problem); ok {
+		writeJSON(w, e.Status, DetailedProblem{Problem: problem, Commands: remedy.Of(err)})
+	} else if e.Body != nil {
 		writeJSON(w, e.Status, e.Body)
 	} else {
 		w.WriteHeader(e.Status)

@@ -207,7 +207,7 @@ func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
 		return nil, ErrBodyTooLarge
 	}
 	if err := spec.CheckUnicode(raw); err != nil {
-		return nil, &Error{Status: http.StatusBadRequest, Body: DetailedProblem{Problem{"bad_request", "not_json"}, err.Error()}}
+		return nil, &Error{Status: http.StatusBadRequest, Body: DetailedProblem{Problem: Problem{"bad_request", "not_json"}, Detail: err.Error()}}
 	}
 	f, reason := spec.ParseObject(raw)
 	if reason = cmp.Or(reason, refuseDryRun(r, f)); reason != "" {

@@ -40,7 +40,7 @@ func (c *Cluster) limitToOwnView(f *Finding, p *health.Problem) {
 		f.Evidence = []string{c.Health.Caveat()}
 	case health.NoMetadataMajority, health.NoLeader:
 		f.Evidence = append(affected(p, "Its clients cannot change definitions.", "Its clients cannot use these groups: %s."), c.Health.Caveat())
-		f.Remedy = "Resolve the findings about the nodes."
+		f.Remedy = majorityRemedy
 	}
 }
 
@@ -94,10 +94,11 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		evidence, remedy := slowness(c.Health.Node(p.Node))
 		set(Warning, evidence, remedy)
 	case health.NoMetadataMajority:
-		set(Critical, "Half or more of its voters are down or unreachable, so definitions cannot change.", "Resolve the findings about the nodes.")
+		set(Critical, "Half or more of its voters are down or unreachable, so definitions cannot change.", majorityRemedy)
 	case health.NoLeader:
 		set(Critical, "These groups cannot accept or deliver messages: "+list(p.Groups)+".",
-			"Resolve the findings about the nodes, so that a majority of each group's replicas is online. An election then takes a few seconds at most.")
+			"Resolve the findings about the nodes, so that a majority of each group's replicas is online. An election then takes a few seconds at most. "+
+				"If that majority is gone for good, warrenctl recover_queues lists the groups, and recovers them with --force.")
 		if len(c.LeaderlessQueues) > 0 {
 			f.Evidence = append(f.Evidence, "Their queues include "+list(c.LeaderlessQueues)+".")
 		}

@@ -103,8 +103,8 @@ func (o *Overtaken) finding() Finding {
 	missed := count(o.Missed, "message")
 	f := Finding{
 		Kind: "messages_skipped", Severity: Warning, VHost: o.VHost, Queue: o.Stream, Cause: "retention", Summary: overtakenSummary(o.VHost, o.Stream, o.Name),
-		Evidence: []string{fmt.Sprintf("No consumer reads under this name, and the stream no longer has the %s after its stored offset.", missed)},
-		Remedy:   "Start the consumer, and raise the stream's max-age or max-length-bytes. If the name is no longer used, run warrenctl delete_stream_offset.",
+		Evidence: []string{fmt.Sprintf("No consumer reads under this name, and the stream no longer has the %s after its stored offset.", missed)}, subject: o.Name,
+		Remedy: "Start the consumer, and raise the stream's max-age or max-length-bytes. If the name is no longer used, run warrenctl delete_stream_offset.",
 	}
 	if o.Connected {
 		f.Evidence = []string{fmt.Sprintf("It is connected, but the stream no longer has its next %s.", missed)}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // The verdicts of a Report.
@@ -66,22 +67,24 @@ type Report struct {
 
 // Finding is one problem. Programs may rely on Kind, Severity and Cause. The texts are for people.
 type Finding struct {
-	Kind       string   `json:"kind"`
-	Severity   string   `json:"severity"`
-	Summary    string   `json:"summary"`
-	Node       string   `json:"node,omitempty"`
-	VHost      string   `json:"vhost,omitempty"`
-	Queue      string   `json:"queue,omitempty"`
-	Exchange   string   `json:"exchange,omitempty"`
-	Link       string   `json:"link,omitempty"` // the name of a shovel or federation link
-	Cause      string   `json:"cause,omitempty"`
-	Evidence   []string `json:"evidence"`
-	Publishers []Client `json:"publishers,omitempty"`
-	Consumers  []Client `json:"consumers,omitempty"`
-	Clients    []Client `json:"clients,omitempty"` // those whose requests are refused, or that hold too much
-	Remedy     string   `json:"remedy"`
-	SilencedBy string   `json:"silenced_by,omitempty"` // the name of a policy
+	Kind       string           `json:"kind"`
+	Severity   string           `json:"severity"`
+	Summary    string           `json:"summary"`
+	Node       string           `json:"node,omitempty"`
+	VHost      string           `json:"vhost,omitempty"`
+	Queue      string           `json:"queue,omitempty"`
+	Exchange   string           `json:"exchange,omitempty"`
+	Link       string           `json:"link,omitempty"` // the name of a shovel or federation link
+	Cause      string           `json:"cause,omitempty"`
+	Evidence   []string         `json:"evidence"`
+	Publishers []Client         `json:"publishers,omitempty"`
+	Consumers  []Client         `json:"consumers,omitempty"`
+	Clients    []Client         `json:"clients,omitempty"` // those whose requests are refused, or that hold too much
+	Remedy     string           `json:"remedy"`
+	Commands   []remedy.Command `json:"commands,omitempty"`    // the changing commands that Remedy names
+	SilencedBy string           `json:"silenced_by,omitempty"` // the name of a policy
 
+	subject string // the stream consumer or queue ID that a command names
 	user    string // whose logins fail, or who leaks
 	history int    // the seconds of a queue's history that the finding relies on
 }
@@ -113,6 +116,7 @@ func Diagnose(f *Facts) Report {
 		f.explainByBudget(&r.Findings[i])
 		f.Cluster.explainByStandby(&r.Findings[i], f.VHosts)
 		f.Cluster.explainByOpenFiles(&r.Findings[i])
+		r.Findings[i].Commands = f.Cluster.commands(&r.Findings[i])
 	}
 	switch {
 	case len(found) > 0:

@@ -18,7 +18,7 @@ var fileConditions = map[string]string{
 func explainUnavailable(f *Finding, files []health.UnavailableFile) {
 	f.Severity, f.Evidence = Critical, []string{"Consumers wait when they reach these messages. Publishers are not affected."}
 	f.Remedy = "Put an intact copy of each file into log/streams in the data directory of any replica, under the same name. " +
-		"No restart is needed. To continue without the messages, run warrenctl give_up_stream_messages with the stream's name."
+		"No restart is needed. To continue without the messages, run warrenctl give_up_stream_messages with the stream's name. It needs --force."
 	if slices.ContainsFunc(files, func(file health.UnavailableFile) bool { return file.Object != "" }) {
 		f.Remedy = "Check that object_store and object_store_endpoint name the location that has the objects. " +
 			"Restore each object that is lost under the same key, for example from an earlier version, and check the bucket's lifecycle rules. " +
@@ -48,7 +48,7 @@ func explainEntries(f *Finding, entries []health.UnavailableFile) {
 	f.Severity = Critical
 	f.Evidence = []string{"Consumers wait when they reach these messages. The other queues of the queue group may be interrupted too."}
 	f.Remedy = "Check the replicas' disks. Warren reads every copy again each second. " +
-		"To continue without the messages, run warrenctl give_up_messages with the queue's name."
+		"To continue without the messages, run warrenctl give_up_messages with the queue's name. It needs --force."
 	addFiles(f, entries, func(entry *health.UnavailableFile) string {
 		return fmt.Sprintf("in log entry %d: %s", entry.LogEntry, entryConditions[entry.Condition])
 	})

@@ -13,7 +13,8 @@ const (
 	firewallRemedy = "Allow TCP connections {paths}, in every firewall, security group and network policy on the way."
 	secretRemedy   = "Give all nodes the same cluster secret, and restart the node that has another one. " +
 		"If you are changing the secret, complete the step that a node has missed."
-	unknownRemedy = "The cause is unknown. Compare the evidence with the logs of both nodes, and check their load and the network between them."
+	unknownRemedy  = "The cause is unknown. Compare the evidence with the logs of both nodes, and check their load and the network between them."
+	majorityRemedy = "Resolve the findings about the nodes. If a majority is gone for good, run warrenctl force_standalone_khepri_boot on a survivor."
 )
 
 var pathRemedies = map[linkfault.Cause]string{

@@ -10,7 +10,7 @@ import (
 func (f *Facts) orphans() (found []Finding) {
 	for _, o := range f.Cluster.Health.Orphans() {
 		one := Finding{
-			Kind: "orphaned_queue", Severity: Warning,
+			Kind: "orphaned_queue", Severity: Warning, subject: fmt.Sprint(o.ID),
 			Summary: "A queue in another or a missing virtual host has " + count(o.Messages, "message") + ", but its declaration is lost",
 			Evidence: []string{
 				fmt.Sprintf("Queue group %d keeps the messages under the queue ID %d. No client can reach them.", o.Group, o.ID),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -126,7 +127,7 @@ func (s *Commands) finish(w http.ResponseWriter, r *http.Request, status standby
 	if !errors.Is(err, standby.ErrInvalid) && !errors.Is(err, standby.ErrConflict) {
 		s.Audit.Record(r, event, append(attrs, "outcome", "unknown", "error", err.Error())...)
 	}
-	return toHTTP(err)
+	return remedy.With(toHTTP(err), remedy.Of(err)...)
 }
 
 // parse reads a command's body. It refuses unknown fields, because a misspelled one could change what the command does.

@@ -25,6 +25,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode/httpcode"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // standAloneTimeout limits how long a node searches for its peers before it reconfigures itself as a single-node cluster.
@@ -172,10 +173,11 @@ const needsForce = "Nothing was changed, because this node may lack data that ot
 func (s *Server) standAlone(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(context.Background(), standAloneTimeout)
 	defer cancel()
-	force, status, losses, reason := r.URL.Query().Get("force") == "true", http.StatusOK, []string{}, ""
+	force, status, losses, reason, commands := r.URL.Query().Get("force") == "true", http.StatusOK, []string{}, "", []remedy.Command{}
 	err := s.cfg.StandAlone(ctx, func(found []string) error {
 		if losses = append(losses, found...); len(losses) > 0 && !force {
 			status, reason = http.StatusPreconditionFailed, needsForce
+			commands = append(commands, remedy.Run(remedy.DataLost, "force_standalone_khepri_boot --force").On(s.cfg.Name))
 		}
 		if status != http.StatusOK || dryrun.Active(r.Context()) {
 			return errOnlyChecked
@@ -187,8 +189,8 @@ func (s *Server) standAlone(w http.ResponseWriter, r *http.Request) {
 		respond(w, err)
 		return
 	}
-	body, _ := json.Marshal(map[string]any{"losses": losses, "reason": reason}) // cannot fail for strings
-	w.Header().Set("Content-Length", strconv.Itoa(len(body)))                   // lets the client finish reading before the node stops
+	body, _ := json.Marshal(map[string]any{"losses": losses, "reason": reason, "commands": commands}) // cannot fail for strings
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))                                         // lets the client finish reading before the node stops
 	w.WriteHeader(status)
 	_, failed := w.Write(body)
 	if failed = errors.Join(failed, http.NewResponseController(w).Flush()); failed != nil {

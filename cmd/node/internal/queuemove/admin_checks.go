@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -92,7 +93,7 @@ func (a *Admin) checkLeader(p *proposal, n meta.Node) error {
 	case n.Retiring:
 		return p.refuse("node %s is being removed; choose another node", n.Name)
 	case n.Drained:
-		return p.refuse("node %s is drained; revive it, or choose another node", n.Name)
+		return remedy.With(p.refuse("node %s is drained; revive it, or choose another node", n.Name), remedy.Run(remedy.Intended, "revive").On(n.Name))
 	case a.Nodes.CannotLead(n.ID):
 		return p.refuse("node %s has a disk alarm or a stalled disk; repair it, or choose another node", n.Name)
 	}
@@ -110,7 +111,8 @@ func (p *proposal) checkCount(requested int) error {
 	case requested > 0 && gets != requested:
 		return p.refuse("queue group %d has a replica count of %d, not %d", p.to.ID, gets, requested)
 	case requested == 0 && gets < had:
-		return p.refuse("queue group %d would lower its replica count from %d to %d; pass --replicas %d to accept that", p.to.ID, had, gets, gets)
+		return remedy.With(p.refuse("queue group %d would lower its replica count from %d to %d; pass --replicas %d to accept that", p.to.ID, had, gets, gets),
+			remedy.Run(remedy.Intended, "move_queue --group %s --replicas %s --vhost %s -- %s", fmt.Sprint(p.to.ID), fmt.Sprint(gets), p.queue.VHost, p.queue.Name))
 	case p.to.Size < cmp.Or(requested, p.from.Size):
 		return p.refuse("queue group %d replaces only %d of its replicas if they are lost; choose another group", p.to.ID, p.to.Size)
 	case len(p.to.Replicas) < needed:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/cmd/restore"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -38,8 +39,9 @@ func (t *transfer) run(ctx context.Context, file *backupFile) error {
 		return t.explain(cmp.Or(file.refusal, err))
 	}
 	if len(t.report.Losses) > 0 && !t.acceptsLoss() {
-		return standby.Conflict("the new primary lacks messages after the transfer: %s. This cluster has kept its data. "+
-			"Run failback again, or use --accept-loss", quote(t.report.Losses))
+		return remedy.With(standby.Conflict("the new primary lacks messages after the transfer: %s. This cluster has kept its data. "+
+			"Run failback again, or use --accept-loss", quote(t.report.Losses)),
+			remedy.Run("", "failback --yes"), remedy.Run(remedy.DataLost, "failback --accept-loss --yes"))
 	}
 	return nil
 }

@@ -153,11 +153,9 @@ type ownLoss struct{ error }
 
 func (e stopError) Error() string {
 	if _, own := e.cause.(ownLoss); own {
-		return fmt.Sprintf("%v; copying has stopped. Keep using the primary, and make a new copy: repeat the standby's follow command with "+
-			"--overwrite. That discards the standby's data, so back it up first if the primary has lost messages too", e.cause)
+		return fmt.Sprintf("%v; copying has stopped. %s", e.cause, pair.OwnLossAdvice)
 	}
-	return fmt.Sprintf("%v; copying has stopped. To keep the messages of both clusters, run promote --force on the standby, and then failback "+
-		"on the other cluster. To discard the standby's data, repeat its follow command with --overwrite", e.cause)
+	return fmt.Sprintf("%v; copying has stopped. %s", e.cause, pair.StopAdvice)
 }
 
 func (e stopError) Unwrap() error { return e.cause }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -74,7 +75,8 @@ func (r *Roles) previewSwitchover(ctx context.Context) (standby.Status, error) {
 		return standby.Status{}, err
 	}
 	if s.Switchover.Active {
-		return standby.Status{}, standby.Conflict("a switchover is in progress; wait for it, or run switchover --abort")
+		return standby.Status{}, remedy.With(standby.Conflict("a switchover is in progress; wait for it, or run switchover --abort"),
+			remedy.Run(remedy.Lasts, "switchover --abort"))
 	}
 	now, trial := r.cfg.Cluster.Now(), s
 	if err := trial.BeginSwitchover(now); err != nil {
@@ -117,7 +119,7 @@ func (r *Roles) prepareSwitchover(ctx context.Context, deadline time.Time, force
 		return nil, err
 	}
 	if err := r.exchange(ctx, s); err != nil { // before the wait, so that an absent primary is reported at once
-		return nil, standby.Conflict(noPrimary, err)
+		return nil, remedy.With(standby.Conflict(noPrimary, err), remedy.Run(remedy.OtherClusterLost, "promote --force"))
 	}
 	own, err := r.requireHealth(ctx, force)
 	if err != nil {
@@ -140,8 +142,8 @@ func (r *Roles) prepareSwitchover(ctx context.Context, deadline time.Time, force
 func (r *Roles) requireHealth(ctx context.Context, force bool) ([]standby.Check, error) {
 	checks := r.cfg.Checker.checkHealth(ctx)
 	if i := slices.IndexFunc(checks, func(c standby.Check) bool { return c.Result == standby.CheckFailed }); i >= 0 && !force {
-		return nil, standby.Conflict("the switchover was not started, because this cluster could not serve all clients: %s. "+
-			"Run doctor here for a remedy, or use --force", checks[i].Text)
+		return nil, remedy.With(standby.Conflict("the switchover was not started, because this cluster could not serve all clients: %s. "+
+			"Run doctor here for a remedy, or use --force", checks[i].Text), remedy.Run(remedy.Intended, "switchover --force --yes"))
 	}
 	return checks, nil
 }
@@ -151,7 +153,7 @@ func (r *Roles) checkPrimary(ctx context.Context, s pair.State) ([]standby.Check
 	response, err := r.ask(ctx, s, true)
 	switch {
 	case err != nil:
-		return nil, standby.Conflict(noPrimary, err)
+		return nil, remedy.With(standby.Conflict(noPrimary, err), remedy.Run(remedy.OtherClusterLost, "promote --force"))
 	case response.CallBackError != "":
 		return nil, standby.Conflict("the switchover was not started, because the primary cannot call this cluster and so could not follow it; "+
 			"correct the address with follow --own-url. The primary reports: %q", response.CallBackError)

@@ -1,0 +1,45 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/remedy"
+)
+
+// commands returns a finding's changing commands. It keeps only the candidates that the remedy names, because some rules replace a remedy.
+func (c *Cluster) commands(f *Finding) []remedy.Command {
+	const lost, peerLost, intended, lasts, pair = remedy.DataLost, remedy.OtherClusterLost, remedy.Intended, remedy.Lasts, health.StandbyNotFollowing + ":"
+	run, role, vhost, queue, failback := remedy.Run, c.Health.Pair.Role, cmp.Or(f.VHost, "VHOST"), cmp.Or(f.Queue, "NAME"), remedy.Run("", "failback --yes")
+	boot, recovery, suspend := run(lost, "force_standalone_khepri_boot"), run(lost, "recover_queues --force"), run(intended, "suspend_max_lag")
+	table := map[string][]remedy.Command{ // by kind, kind:cause or :cause
+		health.NodeDown: {run(lost, "remove_node -- %s", f.Node)}, health.NoMetadataMajority: {boot}, health.NoLeader: {boot, recovery},
+		health.DirectoryMissing: {recovery, run(lost, "forget_cluster_node --replaced --force -- %s", f.Node)},
+		health.NodeNotServing: {run(lasts, "revive").On(f.Node), run("", "resume_listeners").On(f.Node),
+			run("", "remove_node -- %s", f.Node), run(intended, "remove_node --cancel -- %s", f.Node)},
+		":packet_loss": {run(intended, "drain").On(f.Node)}, health.ObjectsNotOwned: {run(intended, "claim_objects --force")},
+		health.MessagesUnavailable: {run(lost, "give_up_stream_messages --force --vhost %s -- %s", vhost, queue)},
+		health.EntriesUnavailable:  {run(lost, "give_up_messages --force --vhost %s -- %s", vhost, queue)},
+		health.ResourceAlarm:       {suspend}, "publishers_blocked": {suspend}, health.StandbyNotFollowing: {suspend},
+		pair + "fenced": {failback}, pair + "never_served": {failback}, "queue_paused": {run(lasts, "resume_queue --vhost %s -- %s", vhost, queue)},
+		health.FormerStandbyPromoted: {run(intended, "forget_standby --former"), run(intended, "forget_standby --yes").OnOther(true)},
+		pair + "copy_failing":        {run(peerLost, "promote --force --allow-incomplete").OnOther(role != "standby")},
+		pair + "switching":           {run(lasts, "switchover --abort").OnOther(role != "standby"), run(peerLost, "promote --force").OnOther(role != "fenced")},
+		pair + "diverged":            {run(lasts, "failback --yes").OnOther(true), run(peerLost, "forget_standby --yes")},
+		pair + "standby_unreachable": {run(intended, "follow URL --own-url URL").OnOther(role != "standby")},
+		health.MaxLagSuspended:       {run(lasts, "resume_max_lag")}, "orphaned_queue": {run("", "recover_orphaned_queue %s NAME --vhost %s", f.subject, vhost)},
+		"consumer_rejecting":     {run(intended, "pause_queue --vhost %s -- %s", vhost, queue)},
+		"stream_copy_unfinished": {run(lasts, "migrate --from URL"), run(intended, "finish_stream_copy --vhost %s -- %s", vhost, queue)},
+		"messages_skipped":       {run(intended, "delete_stream_offset --vhost %s --stream %s --reference %s", vhost, queue, f.subject)},
+		"leak_suspected":         {run(intended, "close_connection NAME leak"), run(intended, "close_all_user_connections -- %s leak", f.user)},
+		":access_refused":        {run(intended, "set_permissions --vhost %s NAME PATTERN PATTERN PATTERN", vhost)},
+	}
+	if strings.Contains(f.Remedy, health.LossRemedy(true)) {
+		table[f.Kind] = append(table[f.Kind], run(intended, "switchover --yes").OnOther(true), run(intended, "follow URL --overwrite --yes"))
+	}
+	return slices.DeleteFunc(slices.Concat(table[f.Kind], table[f.Kind+":"+f.Cause], table[":"+f.Cause]), func(command remedy.Command) bool {
+		return !strings.Contains(f.Remedy, " "+command.Args[0]) || (command.If == peerLost && command.OtherCluster) // a lost cluster runs nothing
+	})
+}

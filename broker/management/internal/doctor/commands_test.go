@@ -1,0 +1,110 @@
+package doctor
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/remedy"
+)
+
+var (
+	namedCommand = regexp.MustCompile(`warrenctl ([a-z_]+)((?: --[a-z-]+)*)`)
+	readOnly     = regexp.MustCompile(`^(list_\w+|\w+_status|doctor|explain_route|find_message)$`)
+)
+
+// advisingFindings returns a finding for each text that names a changing command.
+func advisingFindings() (found []Finding) {
+	report := &health.Report{ObjectStore: &health.ObjectStore{}, Orphans: []health.Orphan{{ID: 7, VHost: "v"}, {ID: 8}}}
+	add := func(p health.Pair, f Facts, problems ...health.Problem) {
+		f.VHosts = []string{"v"}
+		f.Cluster.Health = health.Cluster{Nodes: []health.Node{{NodeFacts: health.NodeFacts{Name: "a", Report: report}}}, Pair: p, Problems: problems}
+		found = append(found, Diagnose(&f).Findings...)
+	}
+	problem := func(kind string, cause health.Cause) health.Problem {
+		return health.Problem{Kind: kind, Cause: string(cause), Node: "a"}
+	}
+	for cause := range remedies {
+		add(health.Pair{}, Facts{}, problem(health.NodeNotServing, cause))
+	}
+	for cause := range pathRemedies {
+		add(health.Pair{}, Facts{}, problem(health.DegradedLink, health.Cause(cause)))
+	}
+	add(health.Pair{}, Facts{}, problem(health.DirectoryMissing, health.MessagesUnavailable), problem(health.ResourceAlarm, health.StandbyLag))
+	for _, kind := range []string{
+		health.NodeDown, health.NoMetadataMajority, health.NoLeader, health.DirectoryMissing, health.ObjectsNotOwned,
+		health.MessagesUnavailable, health.EntriesUnavailable, health.MaxLagSuspended, health.FormerStandbyPromoted,
+	} {
+		add(health.Pair{Role: "primary", KeepsLosses: true}, Facts{}, problem(kind, ""))
+	}
+	for cause, role := range map[health.Cause]string{
+		"copy_failing": "standby", "switching": "fenced", "fenced": "fenced", "never_served": "fenced", "diverged": "primary", "standby_unreachable": "primary",
+	} {
+		add(health.Pair{Role: role, Behind: new([]health.QueueBehind), BlockingBehind: true}, Facts{}, problem(health.StandbyNotFollowing, cause))
+	}
+	paused := history(1, func(uint64) Sample { return Sample{Ready: 3} })
+	paused.Paused = true
+	add(health.Pair{Blocking: true}, Facts{
+		Blocked: []Client{{}}, Queues: []Queue{paused, {Name: "s", Copying: true}}, Overtaken: []Overtaken{{Name: "c"}},
+		Consumers: []Consumer{{Refused: rejectsInARow}}, Holders: []*Holder{{HoardedChannels: leakedChannels, IdleConnections: leakedConnections}},
+		Refusals: []Refusal{{Entry: refusal.Entry{Key: refusal.Key{Reason: refusal.AccessRefused}, Count: 100, Began: time.Minute}}},
+	})
+	return found
+}
+
+func TestARemedyHasTheCommandsThatItNames(t *testing.T) {
+	var texts []string
+	for _, f := range advisingFindings() {
+		texts = append(texts, f.Remedy)
+		for _, m := range namedCommand.FindAllStringSubmatch(f.Remedy, -1) {
+			if !readOnly.MatchString(m[1]) && !slices.ContainsFunc(f.Commands, func(c remedy.Command) bool {
+				return c.Args[0] == m[1] && !slices.ContainsFunc(strings.Fields(m[2]), func(flag string) bool { return !slices.Contains(c.Args, flag) })
+			}) {
+				t.Errorf("%s:%s advises %q, but its commands are %v", f.Kind, f.Cause, m[0], f.Commands)
+			}
+		}
+	}
+	// Each such text in the source must have been checked. Notes have no commands.
+	files, _ := filepath.Glob("*.go")
+	for _, path := range slices.DeleteFunc(files, func(path string) bool { return strings.HasSuffix(path, "_test.go") }) {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			if literal, ok := n.(*ast.BasicLit); ok {
+				text, _ := strconv.Unquote(literal.Value)
+				start, _, _ := strings.Cut(text, "%")
+				changes := slices.ContainsFunc(namedCommand.FindAllStringSubmatch(text, -1), func(m []string) bool { return !readOnly.MatchString(m[1]) })
+				if changes && !strings.Contains(fmt.Sprint(texts), start) {
+					t.Errorf("%s: advisingFindings has no finding with %q", path, text)
+				}
+			}
+			function, ok := n.(*ast.FuncDecl)
+			return !ok || !slices.Contains([]string{"flappingNotes", "delayedDeletions"}, function.Name.Name)
+		})
+	}
+}
+
+func TestCommandsGoToTheRightCluster(t *testing.T) {
+	for p, want := range map[health.Pair]string{
+		{Role: "standby", State: "switching"}:                "[{[switchover --abort]  false lasts}]",
+		{Role: "fenced", State: "switching"}:                 "[{[switchover --abort]  true lasts} {[promote --force]  false other_cluster_lost}]",
+		{Role: "primary", State: "lagging", NoPoint: true}:   "[]",
+		{Role: "primary", State: "diverged", LagKnown: true}: "[{[failback --yes]  true lasts} {[forget_standby --yes]  false other_cluster_lost}]",
+	} {
+		if _, _, r := diagnosePair(p, Facts{}); fmt.Sprint(r.Findings[0].Commands) != want {
+			t.Errorf("%+v: got %v, want %s", p, r.Findings[0].Commands, want)
+		}
+	}
+}

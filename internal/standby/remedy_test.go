@@ -1,0 +1,35 @@
+package standby
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
+
+func TestTheStatusHasTheCommandsThatItAdvises(t *testing.T) {
+	named := regexp.MustCompile(`\b(promote|failback|follow|switchover|forget_standby|\w+_max_lag)\b|--[a-z-]+`)
+	for _, p := range []pair.Progress{
+		{Stopped: true, Error: "lost. " + pair.StopAdvice}, {Stopped: true, Error: "lost. " + pair.OwnLossAdvice}, {Behind: pair.Behind{Held: []uint64{1}}},
+	} {
+		for _, role := range []pair.Role{pair.Standby, pair.Primary} {
+			status := Describe(pair.State{Role: role, Progress: p, Peer: pair.Peer{CallError: "refused"}}, time.Now())
+			for _, word := range named.FindAllString(status.LastError, -1) {
+				if !strings.Contains(fmt.Sprint(status.Commands), word) {
+					t.Errorf("%q names %s, but the commands are %v", status.LastError, word, status.Commands)
+				}
+			}
+			for _, c := range status.Commands {
+				if onStandby := c.OtherCluster == (role == pair.Primary); onStandby == (c.Args[0] == "failback") {
+					t.Errorf("the %s advises %+v on the wrong cluster", role, c)
+				}
+			}
+		}
+		if status := Describe(pair.State{Role: pair.Fenced, Progress: p}, time.Now()); status.Commands != nil {
+			t.Errorf("a fenced cluster advises %v, which concerns its former role", status.Commands)
+		}
+	}
+}
