@@ -169,6 +169,9 @@ func (k *replicaCampaign) strandQueues() error {
 
 // strandEmptyGroups deletes the queues that need a node, and then keeps that node down. Their groups must hold up nothing.
 func (k *replicaCampaign) strandEmptyGroups() error {
+	if err := k.awaitOwnGroups(); err != nil {
+		return err
+	}
 	c, victim, err := k.drawVictim()
 	if err != nil {
 		return err

@@ -195,6 +195,19 @@ func (k *replicaCampaign) hasCounts(c region, want map[string]int) error {
 	return nil
 }
 
+// awaitOwnGroups waits for the moves that follow a switchover. They take each queue from a group that the standby has grown to a group
+// of its own size, which may be on other nodes.
+func (k *replicaCampaign) awaitOwnGroups() error {
+	return within(repairTime, "wait for the moves after a switchover", func() error {
+		for _, q := range k.queues {
+			if _, g := k.primary.Load().placement(q.name); g.Size != q.count && !isGrownDefault(g) {
+				return fmt.Errorf("%s has the count %d, but is in %+v", q.name, q.count, g)
+			}
+		}
+		return nil
+	})
+}
+
 // checkGroups requires that each cluster has only its default groups and those with a queue, and that no node has another replica.
 func (k *replicaCampaign) checkGroups() error {
 	return within(repairTime, "wait for the removal of empty groups", func() error {
