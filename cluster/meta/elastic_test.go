@@ -176,6 +176,26 @@ func TestForgottenNodeCannotComeBack(t *testing.T) {
 	})
 }
 
+func TestALeaderThatIsForgottenByForcePassesItsLeadershipOn(t *testing.T) {
+	for _, names := range [][]string{{"a", "b"}, {"a", "b", "c"}} {
+		simulate(t, func(t *testing.T, c *simCluster) {
+			c.simulateMoves(t)
+			nodes := c.addAll(func(cfg *Config) { cfg.Expect = len(names) }, names...)
+			time.Sleep(time.Minute)
+			i := slices.Index(nodes, c.leader())
+			other := nodes[(i+1)%len(nodes)].running()
+			must(t, other.Forget(t.Context(), names[i], true))
+			time.Sleep(time.Minute)
+			if voters := other.Status().Voters; len(voters) != len(names)-1 {
+				t.Fatalf("the voters are %v", voters)
+			}
+			must(t, other.Maintain(t.Context(), true))
+			nodes[i].endsForgotten(t)
+			nodes[i].stop()
+		})
+	}
+}
+
 // A node is forgotten during a partition. It learns of its removal when the partition heals.
 func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -107,6 +108,9 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 	}
 	if t.bootstrap.standalonePending() {
 		return t.standAlone(ctx)
+	}
+	if slices.Contains(v.forgotten, t.cfg.Self.ID) { // the group ignores this node's commands, and only another leader can remove it
+		return errors.Join(t.members(ctx, v), t.membership.TransferLeadership())
 	}
 	t.warnOfOptIns(v)
 	return errors.Join(

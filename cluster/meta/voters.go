@@ -99,15 +99,11 @@ func (t *leaderState) enter(id string) *memberChange {
 }
 
 func (t *leaderState) promote(id string) *memberChange {
-	return &memberChange{id, "promote to voter", func() raft.Future {
-		return peer.AddVoter(t.raft, raft.ServerID(id), enqueueTimeout)
-	}}
+	return &memberChange{id, "promote to voter", func() raft.Future { return peer.AddVoter(t.raft, raft.ServerID(id), enqueueTimeout) }}
 }
 
 func (t *leaderState) demote(id, what string) *memberChange {
-	return &memberChange{id, what, func() raft.Future {
-		return t.raft.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout)
-	}}
+	return &memberChange{id, what, func() raft.Future { return t.raft.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }}
 }
 
 func (t *leaderState) remove(id string) *memberChange {
