@@ -2,6 +2,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -212,9 +213,16 @@ func (c *Checker) Health() management.Health {
 		MostConnections: c.cfg.MaxConnections, Listeners: c.cfg.Endpoints.Listeners(),
 		Members: len(c.cfg.View.Names()), Target: c.cfg.Expect, FirstStart: c.cfg.View.Self().Epoch <= 1,
 	}
+	members, running := c.cfg.View.Members(), map[string]string{} // server IDs by name
+	for _, m := range members {
+		if m.Alive {
+			running[m.Name] = m.ID
+		}
+	}
 	for _, id := range s.Voters {
 		h.MetadataVoters++
-		if c.cfg.Meta.Replaced(id) {
+		// Without a majority, the meta group cannot record that a node has returned with another data directory.
+		if c.cfg.Meta.Replaced(id) || cmp.Or(running[security.NodeName(id)], id) != id {
 			h.MetadataReplaced = append(h.MetadataReplaced, security.NodeName(id))
 		} else {
 			h.MetadataNodes = append(h.MetadataNodes, security.NodeName(id))
@@ -223,7 +231,7 @@ func (c *Checker) Health() management.Health {
 	if l := c.cfg.Clients.Broker.Load(); l != nil {
 		h.Connections, h.MostConnections = l.Open(), l.MaxOpen()
 	}
-	for _, m := range c.cfg.View.Members() {
+	for _, m := range members {
 		if m.Alive {
 			h.Online++
 		}
