@@ -277,6 +277,9 @@ func removalFailure(c *call, err error, name string) error {
 	r, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case isMissing(err):
+		if err := requireStarted(c); err != nil { // a starting node knows no members
+			return err
+		}
 		// An older release lacks the route, and so also responds with 404 for its own name.
 		if self, err := c.node.name(); err == nil && isMissing(c.node.Get(c.ctx, removalPath(self), new(nodeRemoval))) {
 			return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s runs an older release, which does not support remove_node.", self),

@@ -35,6 +35,20 @@ func TestANodeWithoutAClusterSaysWhatItWaitsFor(t *testing.T) {
 	}
 }
 
+func TestRemoveNodeDoesNotTakeAStartingNodeForAnOlderRelease(t *testing.T) {
+	const awaited = "a majority of its cluster's nodes"
+	dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/self" {
+			fmt.Fprintf(w, `{"name":"n1","waiting_for":%q}`, awaited)
+			return
+		}
+		http.Error(w, `{"reason":"Not Found"}`, http.StatusNotFound)
+	}))
+	if r := run(t, dir, "remove_node", "n2"); r.code != exitUnavailable || !strings.Contains(r.err, awaited) {
+		t.Errorf("exit code %d: %s", r.code, r.err)
+	}
+}
+
 func TestChecksAndStubsFailWithoutANode(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range allCommands() {
