@@ -1,19 +1,19 @@
 package management
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/doctor"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
 )
 
-// affectedQueues names the queues of each group that has gone back in time or waits for a data directory, within the given virtual hosts.
-func affectedQueues(defs api.Catalog, cluster *health.Cluster, vhosts []string) map[uint64][]string {
-	names := make(map[uint64][]string)
+// affectedQueues names the queues of each group that has gone back in time, waits for a data directory or tolerates no failure, within the given virtual hosts.
+func affectedQueues(defs api.Catalog, cluster *health.Cluster, vhosts []string) map[uint64][]doctor.QueueName {
+	names := make(map[uint64][]doctor.QueueName)
 	for _, p := range cluster.Problems {
-		if p.Kind == health.DirectoryMissing {
+		if p.Kind == health.DirectoryMissing || p.Kind == health.NoFailureTolerance {
 			for _, group := range p.Groups {
 				names[group] = nil
 			}
@@ -31,7 +31,7 @@ func affectedQueues(defs api.Catalog, cluster *health.Cluster, vhosts []string) 
 		defs.View(func(t *topology.Topology) {
 			for _, q := range t.QueuesIn(group) {
 				if slices.Contains(vhosts, q.VHost) {
-					names[group] = append(names[group], fmt.Sprintf("'%s' in vhost '%s'", q.Name, q.VHost))
+					names[group] = append(names[group], doctor.QueueName{VHost: q.VHost, Name: q.Name})
 				}
 			}
 		})

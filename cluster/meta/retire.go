@@ -237,8 +237,7 @@ func (v *view) errNoMajority(g GroupInfo) error {
 	if len(down) == 0 {
 		return remedy.With(fmt.Errorf("queue group %d lost its majority when other nodes were removed; see recover_queues", g.ID), recovery)
 	}
-	return remedy.With(fmt.Errorf("queue group %d has no majority, so its messages cannot be copied; start %s. If that is impossible, see recover_queues",
-		g.ID, names(down)), recovery)
+	return remedy.With(fmt.Errorf("queue group %d has no majority, so its messages cannot be copied; start %s. If that is impossible, see recover_queues", g.ID, names(down)), recovery)
 }
 
 // down returns those of the given nodes that are not running.

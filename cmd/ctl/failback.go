@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -51,7 +52,7 @@ func failback(c *call, request standby.FailbackRequest, yes bool) error {
 		if c.dryRun {
 			text = plan + describeDifferences(preview.Differences) + "\n" + text
 		}
-		return &failure{code: exitUnavailable, text: text, json: failbackJSON{"error", text, c.dryRun, preview}}
+		return remedy.With(&failure{code: exitUnavailable, text: text, json: failbackJSON{"error", text, c.dryRun, preview}}, preview.WithConsent())
 	}
 	for _, text := range preview.Losses {
 		warn(text)

@@ -170,6 +170,7 @@ func follow(c *call, o *followOptions, urls string) error {
 			return err
 		}
 	} else if o.Recopy {
+		discard.List(c.ctx, c.node.Client, c.out.warn, "--recopy deletes the held copies", true, discard.Held(s))
 		if err := c.confirm(o.yes, "Discard the held copies, which may have the last copy of messages that %s has lost?", o.URLs[0]); err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // stillRunningHint is appended to RabbitMQ's error text for removing a running node. RabbitMQ users would fix that error with stop_app, but
@@ -96,8 +97,8 @@ func forgetNode(c *call, name string, force bool) error {
 		case http.StatusNotFound:
 			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster.", precise: "Node '" + name + "' is not in the cluster."}
 		case http.StatusPreconditionFailed:
-			err = &failure{code: exitSoftware, text: r.Reason, remedy: "only if the node can never start again, use --force. " +
-				"Messages that only this node has are then lost, and the queue groups may need recover_queues. --dry-run lists the queues."}
+			err = remedy.With(&failure{code: exitSoftware, text: r.Reason, remedy: "only if the node can never start again, use --force. " +
+				"Messages that only this node has are then lost, and the queue groups may need recover_queues. --dry-run lists the queues."}, remedy.Of(err)...)
 		case http.StatusServiceUnavailable:
 			err = &failure{code: exitUnavailable, text: r.Reason}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 const standaloneRetainedWarning = "One queue group stores all retained MQTT messages. If this node has no replica of that group, ALL retained messages are lost."
@@ -71,8 +72,8 @@ func standAlone(c *call, force bool) error {
 	var found struct{ Losses []string }
 	err = c.node.Post(c.ctx, fmt.Sprint("/standalone?force=", force), nil, &found)
 	if r := refusedWith(err, http.StatusPreconditionFailed); r != nil && json.Unmarshal(r.Body, &found) == nil {
-		err = &failure{code: exitUnavailable, text: "Nothing was changed, because node " + name + " lacks, or may lack, the data that is listed above. " +
-			"Start the nodes that are down if you can. To give the data up, use --force.\n" + rescueHelp}
+		err = remedy.With(&failure{code: exitUnavailable, text: "Nothing was changed, because node " + name + " lacks, or may lack, the data that is listed above. " +
+			"Start the nodes that are down if you can. To give the data up, use --force.\n" + rescueHelp}, remedy.Of(err)...)
 	} else if refusedWith(err, http.StatusConflict) != nil {
 		err = &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. " +
 			"Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
@@ -126,7 +127,9 @@ func recoverQueues(c *call, force bool) error {
 			}
 		}
 		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "recovery_source": g.Source, "goes_on_with": g.Source}
-		rows[i]["affected_queues"] = append([]row{}, names[g.Group]...)
+		if rows[i]["affected_queues"] = append([]row{}, names[g.Group]...); len(names[g.Group]) == 0 && g.Queues > 0 {
+			rows[i]["affected_queues"] = nil // unknown
+		}
 	}
 	switch c.out.formatted() { // goes_on_with is the deprecated name of recovery_source
 	case "json":

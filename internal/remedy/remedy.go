@@ -10,7 +10,7 @@ import (
 
 // The conditions of a Command, which only an operator can judge. A command without one is always right to run.
 const (
-	DataLost         = "data_lost" // a node, a directory or a file is gone for good
+	DataLost         = "data_lost" // every node that is down, and every missing directory or file, is gone for good
 	OtherClusterLost = "other_cluster_lost"
 	Intended         = "intended" // an operator's choice, or a temporary relief
 	Lasts            = "lasts"    // the state does not end by itself

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"math"
 	"time"
+
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // ManualFailback describes the steps that replace failback if a cluster runs release 0.4.0.
@@ -48,6 +50,18 @@ type Failback struct {
 	Losses      []string `json:"losses"`
 	Differences []string `json:"differences"`
 	Warnings    []string `json:"warnings"`
+}
+
+// WithConsent returns the command that accepts the losses and the duplicates of a previewed fail-back.
+func (f Failback) WithConsent() remedy.Command {
+	command := remedy.Run(remedy.Intended, "failback --yes")
+	if len(f.Losses) > 0 {
+		command.Args = append(command.Args, "--accept-loss")
+	}
+	if f.WholeQueues {
+		command.Args = append(command.Args, "--accept-duplicates")
+	}
+	return command
 }
 
 // Origin describes the source of a backup of unreplicated messages.

@@ -53,13 +53,13 @@ const (
 // Remedy returns the commands that a text with the result of Progress.Problem advises.
 func (s *State) Remedy(problem string) []remedy.Command {
 	run, primary := remedy.Run, s.Role != Standby
-	switch promote, failback := run("", "promote --force").OnOther(primary), run("", "failback --yes").OnOther(!primary); {
+	switch promote, failback := run(remedy.Lasts, "promote --force").OnOther(primary), run(remedy.Lasts, "failback --yes").OnOther(!primary); {
 	case strings.Contains(problem, heldAdvice):
 		return []remedy.Command{promote, failback, run(remedy.Intended, "follow URL --recopy --yes").OnOther(primary)}
 	case strings.Contains(problem, StopAdvice):
 		return []remedy.Command{promote, failback, run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
 	case strings.Contains(problem, OwnLossAdvice):
-		return []remedy.Command{run("", "backup FILE").OnOther(primary), run("", "follow URL --overwrite --yes").OnOther(primary)}
+		return []remedy.Command{run(remedy.Intended, "backup FILE").OnOther(primary), run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // Cluster holds the facts about nodes and queue groups. The health model decides what is a problem, and each problem becomes one finding.
@@ -14,9 +15,14 @@ type Cluster struct {
 	LeaderlessQueues []string // the queues of groups without a leader, as far as the user may see them
 	Unchecked        []string // the nodes that did not report on their queues and clients
 
-	TieredStreams  map[uint64]string   // by group, a stream that needs the object store, if the user may see one
-	AffectedQueues map[uint64][]string // by group, the queues that a revert or a missing data directory affects, as far as the user may see them
+	TieredStreams  map[uint64]string      // by group, a stream that needs the object store, if the user may see one
+	AffectedQueues map[uint64][]QueueName // by group, the queues that a revert, a missing data directory or a low tolerance affects, as far as the user may see them
 }
+
+// QueueName identifies a queue.
+type QueueName struct{ VHost, Name string }
+
+func (q QueueName) String() string { return fmt.Sprintf("'%s' in vhost '%s'", q.Name, q.VHost) }
 
 func (c *Cluster) findings() (found []Finding) {
 	for _, p := range c.Health.Problems {
@@ -115,6 +121,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 			f.Evidence = append(f.Evidence, "Only one node accepts clients.")
 		}
 		f.Remedy = "Do not stop another node. Resolve the other findings, and let the replicas catch up. Use at least 3 nodes and 3 replicas."
+		c.explainTwoReplicas(f, p.Groups)
 	case health.MessagesUnavailable:
 		explainUnavailable(f, p.Files)
 	case health.EntriesUnavailable:
@@ -135,9 +142,27 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 	}
 }
 
+// explainTwoReplicas names the queues that stop when either of their two nodes fails, if another node could take a third replica.
+func (c *Cluster) explainTwoReplicas(f *Finding, limiting []uint64) {
+	var queues []QueueName
+	for _, g := range c.Health.Groups {
+		spare := slices.IndexFunc(c.Health.Nodes, func(n health.Node) bool {
+			return n.State == health.Serving && !slices.ContainsFunc(g.Replicas, func(r health.Replica) bool { return r.Node == n.Name })
+		})
+		if in := c.AffectedQueues[g.ID]; g.Wanted == 2 && spare >= 0 && len(in) > 0 && slices.Contains(limiting, g.ID) {
+			queues = append(queues, in...)
+			f.Commands = append(f.Commands, remedy.Run(remedy.Intended, "add_member --vhost %s -- %s %s", in[0].VHost, in[0].Name, c.Health.Nodes[spare].Name))
+		}
+	}
+	if len(queues) > 0 {
+		f.Evidence = append(f.Evidence, "These queues have 2 replicas, and need both: "+list(queues)+".")
+		f.Remedy += " To give a queue and its group a third replica, run warrenctl add_member with the queue and a node that has none."
+	}
+}
+
 func (c *Cluster) explainMissingDirectory(f *Finding, p *health.Problem) {
 	f.Severity, f.Evidence = Critical, []string{"That directory may hold the only copy of messages in these queue groups: " + list(p.Groups) + "."}
-	var queues []string
+	var queues []QueueName
 	for _, group := range p.Groups {
 		queues = append(queues, c.AffectedQueues[group]...)
 	}

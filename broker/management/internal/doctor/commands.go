@@ -39,7 +39,11 @@ func (c *Cluster) commands(f *Finding) []remedy.Command {
 	if strings.Contains(f.Remedy, health.LossRemedy(true)) {
 		table[f.Kind] = append(table[f.Kind], run(intended, "switchover --yes").OnOther(true), run(intended, "follow URL --overwrite --yes"))
 	}
-	return slices.DeleteFunc(slices.Concat(table[f.Kind], table[f.Kind+":"+f.Cause], table[":"+f.Cause]), func(command remedy.Command) bool {
+	var first []remedy.Command
+	if strings.Contains(f.Remedy, health.LossRemedy(false)) {
+		first = append(first, run(lost, "backup FILE").OnOther(true))
+	}
+	return append(first, slices.DeleteFunc(slices.Concat(f.Commands, table[f.Kind], table[f.Kind+":"+f.Cause], table[":"+f.Cause]), func(command remedy.Command) bool {
 		return !strings.Contains(f.Remedy, " "+command.Args[0]) || (command.If == peerLost && command.OtherCluster) // a lost cluster runs nothing
-	})
+	})...)
 }

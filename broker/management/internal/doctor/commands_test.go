@@ -59,7 +59,7 @@ func advisingFindings() (found []Finding) {
 		Consumers: []Consumer{{Refused: rejectsInARow}}, Holders: []*Holder{{HoardedChannels: leakedChannels, IdleConnections: leakedConnections}},
 		Refusals: []Refusal{{Entry: refusal.Entry{Key: refusal.Key{Reason: refusal.AccessRefused}, Count: 100, Began: time.Minute}}},
 	})
-	return found
+	return append(found, twoReplicasFinding())
 }
 
 func TestARemedyHasTheCommandsThatItNames(t *testing.T) {
@@ -100,11 +100,42 @@ func TestCommandsGoToTheRightCluster(t *testing.T) {
 	for p, want := range map[health.Pair]string{
 		{Role: "standby", State: "switching"}:                "[{[switchover --abort]  false lasts}]",
 		{Role: "fenced", State: "switching"}:                 "[{[switchover --abort]  true lasts} {[promote --force]  false other_cluster_lost}]",
-		{Role: "primary", State: "lagging", NoPoint: true}:   "[]",
+		{Role: "primary", State: "lagging", NoPoint: true}:   "[{[forget_standby --yes]  false other_cluster_lost}]",
+		{Role: "standby", State: "lagging", LagKnown: true}:  "[{[promote --force]  false other_cluster_lost}]",
 		{Role: "primary", State: "diverged", LagKnown: true}: "[{[failback --yes]  true lasts} {[forget_standby --yes]  false other_cluster_lost}]",
 	} {
 		if _, _, r := diagnosePair(p, Facts{}); fmt.Sprint(r.Findings[0].Commands) != want {
 			t.Errorf("%+v: got %v, want %s", p, r.Findings[0].Commands, want)
 		}
+	}
+}
+
+// twoReplicasFinding has a group that is meant to have two replicas, and one that lacks its third.
+func twoReplicasFinding() Finding {
+	c := Cluster{AffectedQueues: map[uint64][]QueueName{7: {{"v", "orders"}, {"v", "audit"}}, 8: {{"v", "other"}}}}
+	for _, name := range []string{"a", "b", "c"} {
+		c.Health.Nodes = append(c.Health.Nodes, health.Node{NodeFacts: health.NodeFacts{Name: name}, State: health.Serving})
+	}
+	on := []health.Replica{{ReplicaFacts: health.ReplicaFacts{Node: "a"}}, {ReplicaFacts: health.ReplicaFacts{Node: "c"}}}
+	c.Health.Groups = []health.Group{{ID: 7, Wanted: 2, Replicas: on}, {ID: 8, Wanted: 3, Replicas: on}}
+	c.Health.Problems = []health.Problem{{Kind: health.NoFailureTolerance, Groups: []uint64{7, 8}}}
+	return Diagnose(&Facts{Cluster: c, OnlyHealth: true}).Findings[0]
+}
+
+func TestQueuesWithTwoReplicasAreNamed(t *testing.T) {
+	f := twoReplicasFinding()
+	if want := "[{[add_member --vhost v orders b]  false intended}]"; fmt.Sprint(f.Commands) != want {
+		t.Errorf("got %v, want %s", f.Commands, want)
+	}
+	if want := "These queues have 2 replicas, and need both: 'orders' in vhost 'v', 'audit' in vhost 'v'."; !slices.Contains(f.Evidence, want) {
+		t.Errorf("the evidence is %q", f.Evidence)
+	}
+}
+
+func TestTheStandbyIsBackedUpBeforeItsLastCopyIsGivenUp(t *testing.T) {
+	c := health.Cluster{Pair: health.Pair{Role: "primary"}, Problems: []health.Problem{{Kind: health.EntriesUnavailable}}}
+	f := Diagnose(&Facts{Cluster: Cluster{Health: c}, OnlyHealth: true}).Findings[0]
+	if got := fmt.Sprint(f.Commands); !strings.HasPrefix(got, "[{[backup FILE]  true data_lost} {[give_up_messages --force") {
+		t.Errorf("the commands are %s", got)
 	}
 }

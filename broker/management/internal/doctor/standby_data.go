@@ -3,8 +3,10 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // maxNamedBehind limits the queues in a finding. The status of the pair has all of them.
@@ -33,6 +35,21 @@ func (c *Cluster) explainByStandby(f *Finding, vhosts []string) {
 	case f.Kind == health.ResourceAlarm && f.Cause == "disk" && p.Role == "standby":
 		f.Evidence = []string{"Copying waits. The standby frees space by itself if the primary's data fits on its disks."}
 		f.Remedy = "If this lasts, give the node more disk space, or reduce the data on the primary."
+	}
+	if f.Kind == health.StandbyNotFollowing {
+		c.adviseOnLostPeer(f)
+	}
+}
+
+// adviseOnLostPeer adds the way out for a cluster that would otherwise wait for the other one forever.
+func (c *Cluster) adviseOnLostPeer(f *Finding) {
+	switch primary := c.Health.Pair.Role == "primary"; {
+	case primary && f.Cause != "diverged":
+		f.Remedy += " If the standby is gone for good, run warrenctl forget_standby."
+		f.Commands = append(f.Commands, remedy.Run(remedy.OtherClusterLost, "forget_standby --yes"))
+	case !primary && !strings.Contains(f.Remedy, "promote --force"):
+		f.Remedy += " If the other cluster is gone for good, run warrenctl promote --force."
+		f.Commands = append(f.Commands, remedy.Run(remedy.OtherClusterLost, "promote --force"))
 	}
 }
 

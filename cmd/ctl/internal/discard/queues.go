@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // Queue is a queue that may lose messages.
@@ -56,5 +57,15 @@ func List(ctx context.Context, c *control.Client, warn func(string), action stri
 	delete(byCopies, "")
 	for _, text := range slices.Sorted(maps.Keys(byCopies)) {
 		warn(Describe(action, text, byCopies[text]...))
+	}
+}
+
+// Held selects, for List, the queues whose copies a standby holds since a forced recovery on its primary.
+func Held(s standby.Status) func(Queue) string {
+	return func(q Queue) string {
+		if slices.Contains(s.QueuesBehind, standby.QueueBehind{VHost: q.VHost, Name: q.Name, Cause: "held"}) {
+			return "the primary, only for the messages that it has not lost"
+		}
+		return ""
 	}
 }

@@ -177,7 +177,7 @@ func (s *Server) standAlone(w http.ResponseWriter, r *http.Request) {
 	err := s.cfg.StandAlone(ctx, func(found []string) error {
 		if losses = append(losses, found...); len(losses) > 0 && !force {
 			status, reason = http.StatusPreconditionFailed, needsForce
-			commands = append(commands, remedy.Run(remedy.DataLost, "force_standalone_khepri_boot --force").On(s.cfg.Name))
+			commands = append(commands, remedy.Run(remedy.Intended, "force_standalone_khepri_boot --force").On(s.cfg.Name))
 		}
 		if status != http.StatusOK || dryrun.Active(r.Context()) {
 			return errOnlyChecked
