@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/controlnet"
 )
 
 // socketPathMax is the maximum length of a Unix socket path on macOS. Linux allows 107 bytes.
@@ -45,6 +47,9 @@ type listener struct {
 func (l *listener) Close() error { return errors.Join(l.remove(), l.Listener.Close()) }
 
 func dial(ctx context.Context, dir string) (net.Conn, error) {
+	if simulated := controlnet.From(ctx); simulated != nil {
+		return simulated.Dial(ctx, dir)
+	}
 	address, release, err := socketAddress(dir)
 	if err != nil {
 		return nil, err

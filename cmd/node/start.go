@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
+	"github.com/warrenmq/warren/internal/controlnet"
 	"github.com/warrenmq/warren/internal/optional"
 )
 
@@ -47,7 +48,7 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	}
 	p.start("meta group", b.runMeta)
 	b.health.SetWaiting(b.awaitedCluster)
-	b.startControl(p)
+	b.startControl(ctx, p)
 	if err := b.awaitCluster(ctx, p); err != nil || ctx.Err() != nil {
 		return err
 	}
@@ -106,11 +107,15 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 const controlSocket = "control socket"
 
 // startControl opens the control socket before the node has a cluster, so that the tools can tell a waiting node from a stopped one.
-func (b *builder) startControl(p *parts) {
+func (b *builder) startControl(ctx context.Context, p *parts) {
 	if b.cfg.World.NoControl {
 		return
 	}
-	ln, err := control.Listen(b.cfg.DataDir)
+	listen := control.Listen
+	if simulated := controlnet.From(ctx); simulated != nil {
+		listen = simulated.Listen
+	}
+	ln, err := listen(b.cfg.DataDir)
 	if err != nil { // not fatal, because some file systems do not support Unix sockets
 		b.cfg.Logger.Warn("cannot open the control socket; warrenctl cannot reach this node locally", "error", fmt.Errorf("control socket: %w", err))
 		return
