@@ -21,6 +21,7 @@ jobs:
           - unit-long
           - next-level
           - simulation-long
+          - operator
           - integration-long
           - rabbitmq
           - move

@@ -53,6 +53,7 @@ func proofs() []proof {
 		{"standby", "a standby 80 ms away: lag and CPU at 2,000 msg/s, promotion with 10,000,000 messages, 5 GB with the link cut (-phase)", time.Hour, standbyPhases},
 		{"tiering", "a stream in SeaweedFS: 2 GB with kills and an outage, the CPU cost, a cold replay, and the rebuild of 20 GB (-phase; -n: GB)", 2 * time.Hour, tieringPhases},
 		{"promotions", "two clusters take over from each other under faults and after outages: the standby's promises hold, and a fail-back loses nothing (-phase; -n: minutes)", 45 * time.Minute, promotions},
+		{"operator", "histories of an operator's commands and faults on two clusters: no loss that a forced command has not named, and the advice heals (-n: minutes)", time.Hour, operatorHistories},
 		{"churn", "100 GiB through a queue behind one message that is never acknowledged: disk (-n: GiB)", 2 * time.Hour, churn},
 		{"returning", "a node is away for hundreds of MiB: it returns by a snapshot with its bodies, and serves them", 10 * time.Minute, returning},
 		{"rebuild", "a node with a 2 GiB stream is rebuilt while leaders change: at most 1.2 times the data is sent (-n: 128 MiB)", 20 * time.Minute, rebuild},

@@ -16,7 +16,6 @@ import (
 )
 
 var (
-	from              = flag.Uint64("from", 1, "the first seed")
 	schedules         = flag.Int("schedules", 4, "how many schedules to run")
 	campaigns         = flag.Int("campaigns", 3, "how many campaigns with the AMQP workloads of test/chaos to run")
 	protocolCampaigns = flag.Int("protocol-campaigns", 1, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")

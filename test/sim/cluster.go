@@ -61,6 +61,8 @@ type Cluster struct {
 
 	protocols          []string      // enabled protocols, using the names in test/chaos/workload; AMQP is always enabled
 	serveHTTP          bool          // if true, the nodes serve the HTTP API
+	serveControl       bool          // if true, the nodes serve their control sockets
+	exitsExpected      bool          // if true, a process may exit after a forced boot or its removal
 	encrypted          bool          // if true, the nodes have a cluster secret, and rpcDelays have no effect
 	namedSeeds         bool          // if true, the seeds are names instead of IP addresses
 	replicateTransient bool          // sets node.Config.ReplicateTransient

@@ -76,6 +76,21 @@ var revertBugs = []knownBug{
 	}},
 }
 
+// commandBugs made a command or its advice destroy messages.
+var commandBugs = []knownBug{
+	{"a fail-back trusts the position of a standby that has lost data", "", `confirmed messages are lost`, []patch{
+		{"broker/queue/promote.go", "if q.promoted != nil && s.level >= level.Seventh {", "if false && s.level >= level.Seventh {"},
+		{"cmd/node/internal/standby/unreplicated/history.go", "next > own.Next && (", "false && ("},
+	}},
+	{"a forced boot empties the queues of a running survivor", "", `confirmed messages are lost`, []patch{
+		{"cmd/node/internal/standalone/standalone.go", "add := func(what, remedy string) {", "add := func(what, remedy string) {\nreturn"},
+	}},
+}
+
+func TestOperatorHistoriesCatchKnownBugs(t *testing.T) {
+	requireCaught(t, commandBugs, "-test.run=^TestOperatorHistories$", "-histories=1", "-shrink=0")
+}
+
 func TestRevertCampaignsCatchKnownBugs(t *testing.T) {
 	requireCaught(t, revertBugs, "-test.run=^TestRevertCampaigns$", "-revert-campaigns=1")
 }

@@ -22,8 +22,10 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/cluster/membership/memnet"
+	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/config"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/controlnet"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/test/chaos/history"
@@ -90,14 +92,16 @@ func (m *Machine) Start() {
 		m.c.tb.Errorf("%s: %v", m.Name, err)
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(controlnet.With(context.Background(), controlSockets{network: m.c.network, p: p}))
 	m.process, p.cancel = p, cancel
 	m.c.onChange(m, history.Returning)
 	m.c.logger.Info("-- process starts", "node", m.Name, "epoch", m.disk.epoch)
 	m.c.running.Go(func() {
 		defer close(p.ended) // last, because Start does nothing while the machine still has this process
 		p.err = node.Run(ctx, m.config(p))
-		if !p.exitExpected.Load() {
+		if m.c.exitsExpected && (p.err == nil || errors.Is(p.err, meta.ErrForgotten)) {
+			m.c.logger.Info("-- process ends", "node", m.Name, "error", p.err)
+		} else if !p.exitExpected.Load() {
 			m.c.failure("%s: the process ended by itself: %v", m.Name, p.err)
 		}
 		m.end(p, false)
@@ -286,7 +290,7 @@ func (m *Machine) config(p *process) node.Config {
 		SnapshotLimits: m.c.limits,
 		WallClock:      m.wallClock,
 		MessageCost:    m.c.messageCost,
-		NoControl:      true,
+		NoControl:      !m.c.serveControl,
 		Resources:      func(...string) alarm.Resources { return diskResources{p: p} },
 	}
 	if v := m.c.variant; v.Changed {

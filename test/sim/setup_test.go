@@ -9,7 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-var seed = flag.Uint64("seed", 0, "run only this seed, and print its log")
+var (
+	seed = flag.Uint64("seed", 0, "run only this seed, and print its log")
+	from = flag.Uint64("from", 1, "the first seed")
+)
 
 // directed runs a scripted test, as opposed to a random campaign, on a simulated three-node cluster that is ready for clients.
 func directed(t *testing.T, f func(t *testing.T, c *Cluster), change ...func(*Cluster)) {

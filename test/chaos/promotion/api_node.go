@@ -41,7 +41,7 @@ func (s *Site) outageContents(ctx context.Context) (contents Contents, err error
 	err = Retry(ctx, "back up "+s.Name, func(node int) error {
 		file, err := apiNode{s, node}.Exchange(ctx, http.MethodGet, "/api/warren/backup?vhost="+outageVHost, nil, nil)
 		if err == nil {
-			contents, err = readContents(file, outageVHost)
+			contents, err = ReadContents(file, outageVHost)
 		}
 		return err
 	})

@@ -32,14 +32,15 @@ func (s *Site) Contents(ctx context.Context, node int, vhost, query string) (Con
 	if err != nil || status != http.StatusOK {
 		return nil, fmt.Errorf("back up %s: status %d, error %v: %.300q", s.Name, status, err, file)
 	}
-	contents, err := readContents(file, vhost)
+	contents, err := ReadContents(file, vhost)
 	if err != nil {
 		return nil, fmt.Errorf("back up %s: %w", s.Name, err)
 	}
 	return contents, nil
 }
 
-func readContents(file []byte, vhost string) (Contents, error) {
+// ReadContents returns the queues of one virtual host in a backup.
+func ReadContents(file []byte, vhost string) (Contents, error) {
 	contents, section := Contents{}, &backup.Queue{}
 	r, err := backup.NewReader(bytes.NewReader(file))
 	for err == nil {
