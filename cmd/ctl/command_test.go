@@ -244,7 +244,7 @@ func TestListings(t *testing.T) {
 		// These responses imitate a node of version 0.1.0, which sends only the old field names.
 		{"list_messages -s q requeue_count returned", map[string]string{"GET /api/warren/queues/%2F/q/messages": `{"messages":[{"returned":2}]}`}, "2\t2\n"},
 		{"recover_queues --formatter json", map[string]string{"GET /api/warren/recovery": `[{"group":7,"queues":1,"missing":["n2"],"heir":"n1"}]`},
-			"[\n" + `{"group":7,"queues":1,"missing":"n2","goes_on_with":"n1","recovery_source":"n1","affected_queues":[]}` + "\n]\n"},
+			"[\n" + `{"group":7,"queues":1,"missing":"n2","goes_on_with":"n1","recovery_source":"n1","affected_queues":null}` + "\n]\n"},
 		{"list_vhost_limits -q", map[string]string{"GET /api/vhost-limits/%2F": `[{"vhost":"/","value":{"max-queues":1}}]`}, "{\"max-queues\":1}\n"},
 	} {
 		r := run(t, (&fake{answers: c.answers}).serve(t), strings.Fields(c.args)...)

@@ -83,7 +83,8 @@ func TestAForcedBootNeedsForceForEachLoss(t *testing.T) {
 		s.Joined()
 		s.handler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, c.path, nil))
 		reason := map[int]string{http.StatusPreconditionFailed: needsForce}[c.status]
-		want := `{"losses":` + []string{"[]", `["q"]`}[len(c.losses)] + `,"reason":"` + reason + `"}`
+		commands := map[int]string{http.StatusPreconditionFailed: `{"args":["force_standalone_khepri_boot","--force"],"if":"intended"}`}[c.status]
+		want := `{"commands":[` + commands + `],"losses":` + []string{"[]", `["q"]`}[len(c.losses)] + `,"reason":"` + reason + `"}`
 		if response.Code != c.status || response.Body.String() != want || approved != c.boots || halted != c.boots {
 			t.Errorf("%+v: got %d %s, approved %t, halted %t", c, response.Code, response.Body, approved, halted)
 		}
