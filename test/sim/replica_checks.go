@@ -196,11 +196,12 @@ func (k *replicaCampaign) hasCounts(c region, want map[string]int) error {
 }
 
 // awaitOwnGroups waits for the moves that follow a switchover. They take each queue from a group that the standby has grown to a group
-// of its own size, which may be on other nodes.
+// of its own size, which may be on other nodes. A queue stays while the cluster has too few nodes for it.
 func (k *replicaCampaign) awaitOwnGroups() error {
 	return within(repairTime, "wait for the moves after a switchover", func() error {
+		c := k.primary.Load()
 		for _, q := range k.queues {
-			if _, g := k.primary.Load().placement(q.name); g.Size != q.count && !isGrownDefault(g) {
+			if _, g := c.placement(q.name); g.Size != q.count && q.count <= len(c.Machines) && !isGrownDefault(g) {
 				return fmt.Errorf("%s has the count %d, but is in %+v", q.name, q.count, g)
 			}
 		}
