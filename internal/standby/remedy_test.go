@@ -33,3 +33,11 @@ func TestTheStatusHasTheCommandsThatItAdvises(t *testing.T) {
 		}
 	}
 }
+
+// A standby that has lost data may have no complete copy, and its backup is then refused without the flag.
+func TestAStandbyThatHasLostDataIsBackedUpAsItIs(t *testing.T) {
+	status := Describe(pair.State{Role: pair.Standby, Progress: pair.Progress{Stopped: true, Error: pair.OwnLossAdvice}}, time.Now())
+	if got := fmt.Sprint(status.Commands); !strings.HasPrefix(got, "[{[backup FILE --allow-incomplete]") {
+		t.Errorf("the commands are %s", got)
+	}
+}

@@ -59,7 +59,7 @@ func (s *State) Remedy(problem string) []remedy.Command {
 	case strings.Contains(problem, StopAdvice):
 		return []remedy.Command{promote, failback, run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
 	case strings.Contains(problem, OwnLossAdvice):
-		return []remedy.Command{run(remedy.Intended, "backup FILE").OnOther(primary), run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
+		return []remedy.Command{run(remedy.Intended, "backup FILE --allow-incomplete").OnOther(primary), run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
 	}
 	return nil
 }
