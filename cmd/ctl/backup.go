@@ -47,7 +47,7 @@ func backupCommand() *command {
 			"Queues that are not replicated are left out, with a warning.\n\n" + objectHelp + "\n\n" +
 			"After a standby was promoted by force, run the command with --unreplicated on the fenced old primary. " +
 			"It asks the new primary which messages it had received, and saves the others. restore appends them to the new primary's queues. " +
-			"failback does both without a file. The command warns of the losses that would stop failback.",
+			"failback does both without a file.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&verify, "verify", false, "check an existing backup (- for standard input) and list its contents, without contacting a node")
 			f.BoolVar(&force, "force", false, "replace an existing file or object")
@@ -98,14 +98,6 @@ func takeBackup(c *call, path string, object *backupObject, query url.Values, fo
 		return err
 	}
 	c.node.Warn = c.out.warn
-	if query.Has("unreplicated") { // the backup leaves out the messages that the new primary has received, even if it cannot read them
-		preview, err := requestFailback(c, standby.FailbackRequest{DryRun: true})
-		if err != nil {
-			c.out.warn("cannot check whether the new primary has unreadable messages; run doctor there before you replace this cluster's data")
-		} else if len(preview.Losses) > 0 {
-			c.out.warn("a fail-back with this backup would lose messages or refuse publishers:" + bullets(preview.Losses))
-		}
-	}
 	request := control.Path("warren", "backup")
 	if len(query) > 0 {
 		request += "?" + query.Encode()

@@ -118,18 +118,3 @@ func TestGivingUpMessagesNamesTheQueueAndTheNodesThatMayHaveThem(t *testing.T) {
 		}
 	}
 }
-
-func TestABackupOfUnreplicatedMessagesWarnsOfTheLossesOfAFailback(t *testing.T) {
-	for preview, want := range map[string]string{
-		`{"losses":["the new primary cannot read q"]}`: " * the new primary cannot read q",
-		`503 {"reason":"down"}`:                        "cannot check whether the new primary has unreadable messages",
-	} {
-		f := &fake{answers: map[string]string{"POST /api/warren/dry-run/standby/failback": preview}}
-		if r := run(t, f.serve(t), "backup", "-", "--unreplicated", "--dry-run"); r.code != 0 || !strings.Contains(r.err, want) {
-			t.Errorf("%s: %+v, want %q", preview, r, want)
-		}
-		if r := run(t, f.serve(t), "backup", "-", "--unreplicated"); !strings.Contains(r.err, want) || !slices.Contains(f.asked, "GET /api/warren/backup") {
-			t.Errorf("%s: %+v after %q, want %q", preview, r, f.asked, want)
-		}
-	}
-}
