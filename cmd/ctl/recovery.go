@@ -24,7 +24,7 @@ func recoveryCommands() []*command {
 		long: "Without --force, the command only lists the affected queue groups, their queues and their missing nodes. Try to restart those nodes first: " +
 			"once a majority of replicas is running, the queues recover automatically and lose nothing.\n\n" +
 			"With --force, each group continues from the surviving replica that has the longest log. " +
-			"Messages stored only on the missing nodes are lost, and some other messages may be delivered again. The node refuses if that replica is no longer the listed one.\n\n" +
+			"Messages stored only on the missing nodes are lost, and some other messages may be delivered again. The node refuses if that replica differs from the one that the command has listed.\n\n" +
 			"If a missing node returns, it discards its replicas of these queues. " +
 			"Do not let it run partitioned from the cluster: messages published to it would be lost.",
 		flags: func(f *pflag.FlagSet) {
