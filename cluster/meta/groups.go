@@ -224,8 +224,9 @@ func (p *placer) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 		}
 		// To be idempotent, the command ignores the first n replica sets if the node already has n groups. Fill those with placeholders.
 		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(p.cfg.Replicas), Sets: slices.Repeat([]*pb.MetaReplicas{{}}, have[n.ID])}
+		c.Gap = uint32(p.cfg.LastGroup - min(p.cfg.LastGroup, v.lastGroup)) // this process may not have registered its disk yet
 		if len(v.groups) > 0 {
-			c.Gap = groupGap(p.cfg, v.nodes)
+			c.Gap += groupGap(p.cfg, v.nodes)
 		}
 		for _, set := range placement.Groups(nodes, n.ID, missing, p.cfg.Replicas) {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{Ids: set})

@@ -135,6 +135,7 @@ type view struct {
 	nodes     []Node
 	forgotten []string
 	level     uint64
+	lastGroup uint64
 	closed    bool // see pair.State.Closed
 	frozen    bool // see pair.State.Frozen
 	groups    []GroupInfo
@@ -161,7 +162,7 @@ func (t *leaderState) inspect(ctx context.Context) view {
 	}
 	t.fsm.view(func(s *state) {
 		v.clusterID, v.expect, v.nodes, v.groups = s.clusterID, s.expect, s.sortedNodes(), s.sortedGroups()
-		v.forgotten, v.level, v.sizes = s.forgotten, s.level, s.topology.GroupSizes()
+		v.forgotten, v.level, v.lastGroup, v.sizes = s.forgotten, s.level, s.lastGroup, s.topology.GroupSizes()
 		v.closed, v.frozen, v.retained = s.pair.Closed, s.pair.Frozen, s.mqtt.RetainedGroup()
 		if time.Since(t.census.taken) >= censusInterval {
 			t.census = takeCensus(s.topology)

@@ -172,3 +172,15 @@ func TestNewGroupsLeaveAGapForTheDiskOfAnUnseenNode(t *testing.T) {
 		}
 	}
 }
+
+// The meta leader can create groups before a registration at level 7 has reported its disk, as after a revert to a cluster's first moments.
+func TestNewGroupsSkipTheGroupsOnTheLeadersDisk(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		const onDisk = 4
+		c.startThreeVoters(func(cfg *Config) { cfg.LastGroup = onDisk })
+		eventually(t, time.Minute, "the node has groups", func() bool { return len(c.named("a").running().Groups()) > 0 })
+		if first := c.named("a").running().Groups()[0]; first.ID <= onDisk {
+			t.Errorf("a new group has the ID %d, which the node's disk has too", first.ID)
+		}
+	})
+}

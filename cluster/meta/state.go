@@ -404,9 +404,7 @@ func (s *state) checkReplicas(ids []string) error {
 	return nil
 }
 
-func (s *state) sortedNodes() []Node {
-	return sorted(s.nodes, byID)
-}
+func (s *state) sortedNodes() []Node { return sorted(s.nodes, byID) }
 
 // sortedGroups returns the listed groups.
 func (s *state) sortedGroups() []GroupInfo {
