@@ -14,7 +14,8 @@ import (
 	"github.com/warrenmq/warren/internal/wait"
 )
 
-// Within nearBytes of the disk limit, publishers could fill the disk in a second, so Tiering measures it at nearInterval.
+// Within nearBytes of the disk limit, publishers could fill the disk in a second, so Tiering measures it at nearInterval. That
+// includes a node without a tiered stream, because a restore declares one and fills it at once.
 const nearBytes, nearInterval = 2 << 30, 50 * time.Millisecond
 
 // Tiering gives tiered streams disk space before publishers. Their messages can leave the disk only as a copy in a segment file. Publishers
@@ -31,10 +32,9 @@ type Tiering struct {
 // Run raises the disk alarm, through Shortage, while tiered streams lack space above the disk limit. That includes a limit of 0.
 func (t *Tiering) Run(ctx context.Context, alarms *alarm.Alarms, host *group.Host) error {
 	var use health.DiskUse
-	var tiered bool
 	for pause, surveyedAt := time.Duration(0), uint64(0); wait.Sleep(ctx, pause); {
 		if free, err := t.Resources.DiskFree(); err == nil && (free != surveyedAt || t.short.Load()) { // spares an idle node the survey
-			use, tiered = t.survey(host)
+			use = t.survey(host)
 			t.reserved.Store(use.Reserved)
 			surveyedAt = free
 		}
@@ -43,7 +43,7 @@ func (t *Tiering) Run(ctx context.Context, alarms *alarm.Alarms, host *group.Hos
 		if t.short.Swap(short) != short {
 			alarms.Measure()
 		}
-		if pause = time.Second; tiered && !short && alarms.CheckHeadroom(copies+nearBytes) != nil {
+		if pause = time.Second; !short && alarms.CheckHeadroom(copies+nearBytes) != nil {
 			pause = nearInterval
 		}
 	}
@@ -67,14 +67,14 @@ func (t *Tiering) Lacking(s alarm.Status) uint64 {
 
 // Explain returns the evidence for a disk alarm. A node without an object store reserves nothing, because it does not call Run.
 func (t *Tiering) Explain(host *group.Host, s alarm.Status) health.DiskUse {
-	use, _ := t.survey(host)
+	use := t.survey(host)
 	use.Reserved, use.Lacking = t.reserved.Load(), t.Lacking(s)
 	return use
 }
 
 // survey sums the messages on this node's disk, and the space for the next two files of each tiered stream. The files of all
 // streams must fit at once, or each replica could fill its disk with different ones, of which none has a majority.
-func (t *Tiering) survey(host *group.Host) (use health.DiskUse, tiered bool) {
+func (t *Tiering) survey(host *group.Host) (use health.DiskUse) {
 	size := cmp.Or(t.Limits.Bytes, queue.DefaultSegmentLimits().Bytes)
 	least := min(cmp.Or(t.Limits.MinBytes, queue.DefaultSegmentLimits().MinBytes), size)
 	add := func(q *queue.Queue) {
@@ -86,7 +86,7 @@ func (t *Tiering) survey(host *group.Host) (use health.DiskUse, tiered bool) {
 		case !s.Local.Set():
 			use.Streams += q.Bytes() - remote
 		default:
-			use.Tiered, tiered = use.Tiered+q.Bytes()-remote, true
+			use.Tiered += q.Bytes() - remote
 			if inLog := q.Bytes() - archived; inLog >= least { // fewer bytes get no file, so nothing could end an alarm for them
 				use.Reserved += min(inLog, 2*size)
 			}
@@ -95,5 +95,5 @@ func (t *Tiering) survey(host *group.Host) (use health.DiskUse, tiered bool) {
 	for _, g := range host.Groups() {
 		g.Locked(func(s *queue.State) { s.Each(add) })
 	}
-	return use, tiered
+	return use
 }
