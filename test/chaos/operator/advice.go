@@ -21,10 +21,12 @@ const (
 	healTime = 5 * time.Minute
 )
 
-// harmless lists the findings that a healthy cluster may have after a history, with the reason.
+// harmless lists the findings that a healthy cluster may have after a history, by kind or by cause, with the reason.
 var harmless = map[string]string{
 	"no_consumers":  "the campaign leaves most messages in their queues",
 	"queue_growing": "the campaign leaves most messages in their queues",
+
+	"unlisted_replica": "it records for a day that a forced recovery has used a replica whose move the meta group had not yet heard of",
 }
 
 type finding struct {
@@ -45,7 +47,7 @@ func (k *campaign) diagnose(ctx context.Context, n *node) []finding {
 	if err := json.Unmarshal([]byte(r.out), &report); err != nil {
 		return []finding{{Kind: "no_report", Summary: r.text()}}
 	}
-	found := slices.DeleteFunc(report.Findings, func(f finding) bool { return harmless[f.Kind] != "" })
+	found := slices.DeleteFunc(report.Findings, func(f finding) bool { return harmless[f.Kind]+harmless[f.Cause] != "" })
 	for i, f := range found {
 		var status struct{ Commands []remedy.Command }
 		if strings.Contains(f.Remedy, "Run warrenctl standby_status") && json.Unmarshal([]byte(n.ctl(ctx, "standby_status", "--formatter", "json").out), &status) == nil {
