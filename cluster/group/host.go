@@ -515,7 +515,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		g.space.snapshotFailed(err)
 		h.fail(id, err)
 	}
-	if err := g.start(h.raftConfig(g), watchedSnapshots{snapshots, snapshotFailed}); err != nil {
+	if err := g.start(h.raftConfig(g), watchedSnapshots{snapshots, snapshotFailed}, step == stepWiped); err != nil {
 		g.closeTransport()
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/erasedlog"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/revert"
@@ -365,6 +366,11 @@ func (h *Host) discardSteps(ctx context.Context, id uint64) error {
 		if err := stable.SetUint64(keyDiscardStep, stepRemoved); err != nil {
 			return err
 		}
+	}
+	entries, _ := h.entries(id) // a corrupt replica must be erased too, so Record accepts that either one cannot be opened
+	snapshots, _ := h.cfg.Snapshots(id)
+	if err := erasedlog.Record(stable, entries, snapshots); err != nil {
+		return err
 	}
 	if err := h.cfg.Wipe(id); err != nil {
 		return fmt.Errorf("delete replica data: %w", err)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // overcompacted is a log from which compaction has removed all messages while compacted is set.
@@ -55,7 +55,7 @@ func TestTheOnlyReplicaTakesItsTermFromTheClockAfterARestart(t *testing.T) {
 		p := w.start("a@1", "a@1")
 		mustPropose(t, awaitLeading(t, []*process{p}), configure)
 		p.kill()
-		floor := peer.TermFloor(time.Now())
+		floor := lineage.TermFloor(time.Now())
 		if got := awaitLeading(t, []*process{w.start("a@1")}).group.raft.CurrentTerm(); got <= floor {
 			t.Errorf("term after a restart = %d, want one above %d", got, floor)
 		}

@@ -238,15 +238,6 @@ func (g *Group) awaitSettlement(settledBy uint64) error {
 	return nil
 }
 
-// storedNumber reads an integer from the stable store. A missing key reads as 0.
-func storedNumber(stable raft.StableStore, key []byte) (uint64, error) {
-	n, err := stable.GetUint64(key)
-	if err != nil && err.Error() != errNotFound {
-		return 0, err
-	}
-	return n, nil
-}
-
 // position returns the last applied index.
 func (f *fsm) position() uint64 {
 	f.mu.Lock()

@@ -3,28 +3,31 @@ package group
 import (
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cluster/internal/erasedlog"
+	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/internal/termguard"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/lineage"
 )
+
+var storedNumber = storedlog.Number
 
 // start starts Raft, and classifies any failure as corruption or as temporary. Raft fails in two ways: it panics on an unreadable entry,
 // and it returns an error if it cannot restore any snapshot.
-func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err error) {
-	taken := &openedSnapshots{SnapshotStore: snapshots}
+func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore, erased bool) (err error) {
+	taken := &storedlog.OpenedSnapshots{SnapshotStore: snapshots}
 	defer func() {
 		p := recover()
 		cause, _ := p.(error)
-		switch failed := taken.failed.Load(); {
+		switch failed := taken.Failed.Load(); {
 		case p == nil && err == nil:
 		case failed != nil: // report why a snapshot could not be opened, not the Raft failure that followed
 			err = wrapCorruption(*failed)
@@ -39,7 +42,8 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 		}
 	}()
 	store := &raftLog{completeEntries: g.entries, group: g}
-	stable := &termguard.Store{StableStore: g.stable, Failed: func(err error) {
+	store.votes = erasedlog.Guard{StableStore: g.stable, Erased: erased, Raft: store.raft.Load}
+	stable := &termguard.Store{StableStore: &store.votes, Failed: func(err error) {
 		g.isCutOff.Store(true)
 		g.host.stopForDisk(fmt.Errorf("group %d: store the Raft term: %w", g.id, err))
 	}}
@@ -53,21 +57,6 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 	}
 	g.transport.Attach(g.raft, store)
 	return nil
-}
-
-// openedSnapshots records why a snapshot could not be opened, because Raft only logs that error.
-type openedSnapshots struct {
-	raft.SnapshotStore
-	failed atomic.Pointer[error]
-}
-
-// Open opens a snapshot.
-func (s *openedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	meta, content, err := s.SnapshotStore.Open(id)
-	if err != nil {
-		s.failed.Store(&err)
-	}
-	return meta, content, err
 }
 
 // raftConfig returns the Raft configuration for a group.
@@ -124,7 +113,7 @@ func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []strin
 // (peer/first_election.go). Edges ignore a leader whose term is below one that they have seen, which a restored disk could cause.
 func (g *Group) skipTerms() error {
 	term, err := storedNumber(g.stable, keyTerm)
-	if floor := peer.FirstTerm(g.epoch) + peer.TermFloor(time.Now()); err == nil && term > 1 && term < floor {
+	if floor := peer.FirstTerm(g.epoch) + lineage.TermFloor(time.Now()); err == nil && term > 1 && term < floor {
 		return g.stable.SetUint64(keyTerm, floor)
 	}
 	return err

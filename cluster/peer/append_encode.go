@@ -24,7 +24,7 @@ func splitAppend(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 		if size > 0 && size+dataSize(e) > requestBytes {
 			last := parts[len(parts)-1]
 			next := *last
-			last = shallow(last)
+			last = new(*last)
 			last.Entries = r.Entries[first:i]
 			parts[len(parts)-1] = last
 			next.Entries = r.Entries[i:]
@@ -35,11 +35,6 @@ func splitAppend(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 		size += dataSize(e)
 	}
 	return parts
-}
-
-func shallow(r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	c := *r
-	return &c
 }
 
 // appendFrame is an outgoing RaftAppendChunk whose data is a list of buffers.

@@ -190,7 +190,7 @@ func (t *Transport) replacesCommitted(request *raft.AppendEntriesRequest) uint64
 // skippedAfter reports whether a term was taken from the clock after an entry was written. In the first seconds after a skip, the time alone
 // would also match the ordinary terms that follow.
 func skippedAfter(term uint64, e *raft.Log) bool {
-	return term > e.Term+2 && term-FirstTerm(RecoveryEpochOf(term)) > TermFloor(e.AppendedAt)
+	return term > e.Term+2 && term-FirstTerm(RecoveryEpochOf(term)) > lineage.TermFloor(e.AppendedAt)
 }
 
 func (t *Transport) noteDiscarded(entries, since string) {

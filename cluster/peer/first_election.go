@@ -30,15 +30,8 @@ const electionPatience = 10 * time.Second
 
 var (
 	errAwaitsVoter = errors.New("waiting for a running voter to report its log")
-	errAbstains    = status.Error(codes.FailedPrecondition, "the node's disk is newer than those that its cluster has continued from; it lets the other voters elect a leader first")
+	errAbstains    = status.Error(codes.FailedPrecondition, "the replica was erased, or is newer than those that its cluster has continued from; it lets the other voters elect a leader first")
 )
-
-// TermFloor is lineage.Floor for the terms of one recovery epoch, which have only 32 bits. It counts half seconds since 1990. That lasts
-// until 2057, and is faster than a group holds elections. After that, it still leaves room for ordinary terms.
-func TermFloor(at time.Time) uint64 {
-	ticks := at.Sub(time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)) / (time.Second / 2)
-	return uint64(min(max(ticks, 0), 1<<lineage.RecoveryEpochShift-1<<26))
-}
 
 // firstElection holds a replica's state for the rules above.
 type firstElection struct {
@@ -53,6 +46,11 @@ type firstElection struct {
 func (ts *Transports) Abstain() { ts.abstained.set() }
 
 func (t *Transport) abstains() bool {
+	if t.raft.Load() != nil {
+		if log, ok := t.entries.(interface{ CheckVote() error }); ok && log.CheckVote() != nil {
+			return true
+		}
+	}
 	return !t.first.joined.Load() && t.all.abstained.within(electionPatience)
 }
 
@@ -113,7 +111,7 @@ func (t *Transport) requiredTerm(term uint64) uint64 {
 	if t.first.joined.Load() || term >= base+t.first.floor {
 		return 0
 	}
-	return base + max(t.first.floor, TermFloor(time.Now()))
+	return base + max(t.first.floor, lineage.TermFloor(time.Now()))
 }
 
 // raiseTerm repeats this candidate's election in a term above the given one. Raft has no call for that, but it adopts the term of any vote

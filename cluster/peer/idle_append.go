@@ -49,7 +49,7 @@ func (p *pipeline) postpone(r *raft.AppendEntriesRequest, resp *raft.AppendEntri
 	if p.closed.Err() != nil || !p.t.all.cfg.Conns.LinkStatus(string(p.id)).Healthy {
 		return nil // Raft must learn of a failure at once
 	}
-	f := &appendFuture{start: now, request: shallow(r), response: resp, done: make(chan struct{})}
+	f := &appendFuture{start: now, request: new(*r), response: resp, done: make(chan struct{})}
 	time.AfterFunc(tick.Until(beatInterval), func() { p.sendPostponed(f, at) })
 	return f
 }

@@ -93,7 +93,7 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	if t := p.t.raft.Load(); t != nil && len(r.Entries) >= pipelineLag {
 		end = t.LastIndex()
 	}
-	f, err := p.send(shallow(r), resp)
+	f, err := p.send(new(*r), resp)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.Ap
 		return nil
 	}
 	leader := t.raft.Load()
-	next := shallow(r)
+	next := new(*r)
 	next.LeaderCommitIndex, next.PrevLogEntry, next.PrevLogTerm = leader.CommitIndex(), last.Index, last.Term
 	next.Entries = make([]*raft.Log, 0, end-last.Index)
 	for i, size := last.Index+1, 0; i <= end && size < requestBytes; i++ {

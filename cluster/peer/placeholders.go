@@ -69,7 +69,7 @@ func placeholderSize(r *raft.AppendEntriesRequest) (bytes int) {
 // replacePlaceholders returns a copy of r with the real entries. They are committed, so they cannot have changed since Raft
 // built the request. If a snapshot has removed one of them, the request fails, and Raft's next attempt sends the snapshot.
 func (t *Transport) replacePlaceholders(r *raft.AppendEntriesRequest) (*raft.AppendEntriesRequest, error) {
-	loaded := shallow(r)
+	loaded := new(*r)
 	loaded.Entries = make([]*raft.Log, len(r.Entries))
 	for i, e := range r.Entries {
 		loaded.Entries[i] = e

@@ -192,7 +192,7 @@ func TestASnapshotThatReplacesEarlierEntriesIsNoticed(t *testing.T) {
 				}
 				term := uint64(3)
 				if c.restarted {
-					term = TermFloor(time.Now())
+					term = lineage.TermFloor(time.Now())
 				}
 				var resp raft.InstallSnapshotResponse
 				must(t, from.InstallSnapshot("b@1", "b@1", &raft.InstallSnapshotRequest{
@@ -335,10 +335,10 @@ func TestANodeThatHasForgottenItsPreviousRunIsReported(t *testing.T) {
 
 func TestTheTermFloorStaysInItsRecoveryEpoch(t *testing.T) {
 	now := time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)
-	if a, b := TermFloor(now), TermFloor(now.Add(time.Second)); b != a+2 {
+	if a, b := lineage.TermFloor(now), lineage.TermFloor(now.Add(time.Second)); b != a+2 {
 		t.Errorf("the floor rose from %d to %d in a second, want by 2", a, b)
 	}
-	if early, late := TermFloor(time.Time{}), TermFloor(now.AddDate(500, 0, 0)); early != 0 || RecoveryEpochOf(late+1e6) != 0 {
+	if early, late := lineage.TermFloor(time.Time{}), lineage.TermFloor(now.AddDate(500, 0, 0)); early != 0 || RecoveryEpochOf(late+1e6) != 0 {
 		t.Errorf("floors of wrong clocks = %d and %d, want 0 and one that leaves room for elections", early, late)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -56,7 +57,7 @@ func newTransport(all *Transports, group uint64) *Transport {
 		ctx:      ctx, cancel: cancel,
 		progress:  progress{peers: make(map[string]Progress)},
 		voteDelay: voteDelay{until: time.Now().Add(all.cfg.Lease)},
-		first:     firstElection{floor: TermFloor(time.Now())},
+		first:     firstElection{floor: lineage.TermFloor(time.Now())},
 	}
 	t.first.joined.Store(all.cfg.Identity.Epoch <= 1) // the first process of a data directory
 	return t
@@ -64,6 +65,7 @@ func newTransport(all *Transports, group uint64) *Transport {
 
 // Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Until then, the transport cannot
 // acknowledge heartbeats, hold a lease, fail over quickly, or promptly send entries that did not fit in Raft's request.
+// If the log has a method CheckVote, the replica takes part in no pre-vote while that method fails.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.entries, t.divergence.opened = entries, positionOf(r)
 	t.raft.Store(r)
@@ -232,6 +234,11 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		return &pb.RaftVoteAnswer{Term: required, RaiseTerm: true}, nil // an older candidate adopts the term, and tries again later
 	}
 	from := header(caller.ServerID)
+	// Raft refuses a candidate that is not a voter in the local configuration. That may be stale, and the group would then stay without a
+	// leader although a majority runs. Raft uses the ID only for this check, and records its vote by address.
+	if attached := t.raft.Load(); attached != nil && !r.LeadershipTransfer {
+		from.ID = []byte(append(t.voters(attached), caller.ServerID)[0]) // any known voter
+	}
 	if r.PreVote {
 		if t.abstains() {
 			return nil, errAbstains

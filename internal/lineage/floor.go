@@ -1,5 +1,7 @@
 package lineage
 
+import "time"
+
 // A counter on a disk goes back with the disk, and would then issue its numbers a second time. A counter that names something therefore
 // skips to the current time before it issues a number after a possible revert. Time has passed since the disk was copied, so the counter
 // lands above all numbers of the abandoned history. A clock that is behind never lowers a counter.
@@ -18,4 +20,11 @@ func NextEpoch(stored uint64, at int64, random uint64) uint64 {
 		return floor
 	}
 	return stored + 1 + random%(1<<20)
+}
+
+// TermFloor is Floor for the terms of one recovery epoch, which have only 32 bits. It counts half seconds since 1990. That lasts
+// until 2057, and is faster than a group holds elections. After that, it still leaves room for ordinary terms.
+func TermFloor(at time.Time) uint64 {
+	ticks := at.Sub(time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)) / (time.Second / 2)
+	return uint64(min(max(ticks, 0), 1<<RecoveryEpochShift-1<<26))
 }

@@ -4,6 +4,7 @@ package storedlog
 import (
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -70,4 +71,28 @@ func Unreadable(s raft.SnapshotStore) error {
 		err = errors.Join(err, one)
 	}
 	return err
+}
+
+// Number returns the value of a key, or 0 if there is none. Raft requires a stable store to report that by the text of its error.
+func Number(stable raft.StableStore, key []byte) (uint64, error) {
+	n, err := stable.GetUint64(key)
+	if err != nil && err.Error() != "not found" {
+		return 0, err
+	}
+	return n, nil
+}
+
+// OpenedSnapshots records why a snapshot could not be opened, because Raft only logs that error.
+type OpenedSnapshots struct {
+	raft.SnapshotStore
+	Failed atomic.Pointer[error]
+}
+
+// Open opens a snapshot.
+func (s *OpenedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, content, err := s.SnapshotStore.Open(id)
+	if err != nil {
+		s.Failed.Store(&err)
+	}
+	return meta, content, err
 }
