@@ -73,7 +73,7 @@ func (k *campaign) command(ctx context.Context, c *cluster, n *node, args ...str
 	r := n.ctl(ctx, args...)
 	k.Logf("on %s, exit code %d after %d in the dry run: %s\n%s---\n%s", n.Name(), r.code, preview.code, strings.Join(args, " "), preview.text(), r.text())
 	switch {
-	case r.code == exitUsage && strings.Contains(r.err, "argument validation"):
+	case r.code == exitUsage && strings.Contains(r.err, "argument validation") && !strings.Contains(r.err, "is not a member of the cluster"):
 		return r, fmt.Errorf("%v is not a valid command: %s", args, r.err)
 	case r.code == 0:
 		k.stats[args[0]]++
