@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/internal/origin"
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 const (
@@ -73,10 +74,36 @@ func (c *cursor) recognize(ctx context.Context, end origin.Origin) error {
 	switch last, retained, err := c.readLast(ctx, true); {
 	case err != nil || !retained:
 		return err
-	case last.Appended == 0 || !at.matches(last):
+	case last.Appended != 0 && at.matches(last):
+	case origin.SameBeforeForcedBoot(at.Stream, end.Stream):
+		if err := c.resumeAfterSurvivor(ctx, cmp.Or(last.Next, end.Offset+1)-1); err != nil {
+			return err
+		}
+	default:
 		return c.rewind(0)
 	}
 	c.head.Stream = end.Stream
+	return nil
+}
+
+// resumeAfterSurvivor goes back to the last message that a forced boot has kept. The stream continues at the offset next, whose recovery
+// epoch is new, but whose count of messages follows that message's. If the message is newer than the last forwarded one, or from another
+// epoch, the stream has a history that the shovel has not read, so the cursor is rewound.
+func (c *cursor) resumeAfterSurvivor(ctx context.Context, next int64) error {
+	at := &c.head.position
+	lost := int64(queue.Distance(0, uint64(at.Next))) - int64(queue.Distance(0, uint64(next)))
+	if lost <= 0 || lost >= at.Next {
+		return c.rewind(0)
+	}
+	kept, err := c.read(ctx, at.Next-lost-1, rereadTimeout)
+	if err != nil {
+		return err
+	}
+	if kept.Next != at.Next-lost || kept.Appended == 0 || kept.Appended > at.Appended {
+		return c.rewind(0)
+	}
+	c.logger.Warn("a forced boot has removed forwarded messages from the shovel's source; continuing with the new ones", "messages", lost)
+	at.Next, at.Digest, at.Properties, at.Appended, at.Protocol = kept.Next, kept.Digest, kept.Properties, kept.Appended, c.protocol
 	return nil
 }
 

@@ -400,7 +400,7 @@ func (m *membership) StandAloneIf(ctx context.Context, approve func(StoredState,
 			return err
 		}
 	}
-	return m.bootstrap.beginStandalone(newClusterID())
+	return m.bootstrap.beginStandalone(newClusterID()[:16] + s.ClusterID[len(s.ClusterID)/2:]) // by the kept half, shovels recognize their source
 }
 
 func storedState(st Stores) (StoredState, error) {

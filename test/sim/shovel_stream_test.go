@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -171,6 +172,76 @@ func TestShovelSkipsNothingOfASourceWhoseDiskGoesBack(t *testing.T) {
 				if report := p.expectStatus(p.west, "GET", "/api/warren/stuck", nil, 200); !strings.Contains(report, "shovel_source_went_back") {
 					p.Errorf("doctor reports %s", report)
 				}
+			})
+		})
+	}
+}
+
+// The shovel runs in another cluster, and has forwarded messages that the survivor was cut off from.
+func TestShovelRepeatsNothingThatASurvivorHasKept(t *testing.T) {
+	for name, c := range map[string]struct {
+		source      string
+		boot, early bool // early: the new messages arrive before the shovel connects
+	}{
+		"forced boot":                    {`"src-queue":"src"`, true, false},
+		"forced boot, amqp10":            {`"src-protocol":"amqp10","src-address":"/queues/src"`, true, true},
+		"recover_queues":                 {`"src-queue":"src"`, false, true},
+		"recover_queues, an idle stream": {`"src-queue":"src"`, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRegions(t, 1, func(p pairTest) {
+				east := p.east.Cluster
+				source, target := shovelScript{east, p.T}, shovelScript{p.west.Cluster, p.T}
+				readFrom := func(m *Machine) {
+					target.set(c.source + `,"src-uri":"amqp://guest:guest@` + m.host + amqpPort +
+						`","src-consumer-args":{"x-stream-offset":"first"},"dest-uri":"amqp://","dest-queue":"dst"`)
+				}
+				source.appendToStream(1, 3)
+				if !c.boot { // the meta group must keep its majority
+					east.Spare().Start()
+					east.Spare().Start()
+				}
+				time.Sleep(3 * time.Minute)
+				replicas := slices.DeleteFunc(east.all(), func(m *Machine) bool {
+					return !slices.Contains(groupOf(m, "src").Replicas, m.Node().Status().ID)
+				})
+				survivor := replicas[0]
+				heal := east.Isolate(slices.Index(east.Machines, survivor))
+				time.Sleep(10 * time.Second)
+				s := east.Publisher("late", replicas[1])
+				s.PublishTo("src", numbers(4, 6)...)
+				s.AwaitConfirms(10 * time.Second)
+				s.Abort()
+				readFrom(replicas[1])
+				target.awaitState("running", "")
+				target.wantQueue("dst", numbers(1, 6))
+				target.change(target.up(), "PUT", "/api/shovels/vhost/%2F/s/pause", "")
+				target.awaitState("paused", "")
+				readFrom(survivor)
+				replicas[1].Crash()
+				replicas[2].Crash()
+				heal()
+				time.Sleep(30 * time.Second)
+				if c.boot {
+					process := survivor.running()
+					process.exitExpected.Store(true)
+					p.check(survivor.Node().StandAlone(p.Context()))
+					<-process.ended
+					survivor.Start()
+					awaitReadiness(p.T, survivor)
+				} else {
+					forceRecoveryOf(p.T, survivor, "src")
+				}
+				time.Sleep(time.Minute)
+				if c.early {
+					source.appendToStream(7, 11)
+				}
+				target.change(target.up(), "PUT", "/api/shovels/vhost/%2F/s/resume", "")
+				time.Sleep(time.Minute)
+				if !c.early {
+					source.appendToStream(7, 11)
+				}
+				target.wantQueue("dst", numbers(7, 11))
 			})
 		})
 	}

@@ -39,6 +39,12 @@ func QueueOf(identity, cluster string) uint64 {
 // SameQueueID reports whether two results of StreamIdentity differ at most in their cluster.
 func SameQueueID(a, b string) bool { return path.Ext(a) == path.Ext(b) }
 
+// SameBeforeForcedBoot reports whether two results of StreamIdentity name one stream. A forced boot changes only the first half of a cluster ID.
+func SameBeforeForcedBoot(a, b string) bool {
+	const half = 16
+	return min(len(a), len(b)) > 2*half && a[half:] == b[half:]
+}
+
 // String returns the encoded form.
 func (o Origin) String() string { return marker + strconv.FormatInt(o.Offset, 10) + ":" + o.Stream }
 
