@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/cmd/ctl/internal/discard"
 	"github.com/warrenmq/warren/cmd/restore"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // maxListed is the maximum number of conflicts or incomplete queues listed in text output. JSON output has no limit.
@@ -49,6 +50,9 @@ func restoreCommand() *command {
 			}
 			if (c.changed("vhost") && c.vhost == "") || (c.changed("queue") && opts.Queue == "") {
 				return misuse("--vhost and --queue must not be empty")
+			}
+			if opts.File = args[0]; strings.HasPrefix(opts.File, "-") {
+				opts.File = "FILE"
 			}
 			object, err := store.locate(c, args[0])
 			if err != nil {
@@ -96,9 +100,9 @@ func restoreBackup(c *call, file io.ReadSeeker, size int64, opts restore.Options
 	progress.clear()
 	switch {
 	case result == nil:
-		return restoreRefusal(err, opts.Overwrite)
+		return remedy.With(restoreRefusal(err, opts.Overwrite), remedy.Of(err)...)
 	case err != nil:
-		return incompleteRestore(c, result, err)
+		return remedy.With(incompleteRestore(c, result, err), remedy.Of(err)...)
 	case c.out.terse() && !c.out.machineReadable():
 		return nil
 	}
@@ -220,7 +224,7 @@ func incompleteRestore(c *call, r *restore.Result, err error) error {
 	}
 	return &failure{
 		code: code,
-		text: text + "\nTo continue, run the command again without --overwrite. No message is restored twice.",
+		text: text + "\n" + r.Advice,
 		json: restoreJSON{Outcome: "error", Message: message, Result: r},
 	}
 }

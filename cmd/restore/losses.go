@@ -218,7 +218,8 @@ func (r *run) checkLosses(ctx context.Context, p *plan) error {
 		}
 	}
 	if len(losses) > 0 && !r.AcceptLoss {
-		return &LossError{losses}
+		r.AcceptLoss = true
+		return advise(&LossError{losses}, r.Options)
 	}
 	p.warnings, r.result.Losses = append(p.warnings, losses...), losses
 	return nil

@@ -42,6 +42,7 @@ type Options struct {
 	Overwrite    bool
 	DryRun       bool   // stop after the check for conflicts
 	User         string // user name for the HTTP requests; "" on the control socket
+	File         string // the backup's path or URL; if set, errors carry the warrenctl commands that they advise
 
 	// KeepDefinitions skips a backed-up definition if it differs from the cluster's version or would change an existing queue.
 	KeepDefinitions bool
@@ -84,6 +85,8 @@ type Result struct {
 	Differences []string `json:"differences,omitempty"`
 	// Losses lists what AcceptLoss has permitted, and the queues that were deleted during an append. Each entry is also a warning.
 	Losses []string `json:"losses,omitempty"`
+	// Advice explains how to complete a restore that has failed.
+	Advice string `json:"-"`
 }
 
 // Incomplete describes a queue that did not receive all of its messages from the backup.
@@ -114,6 +117,7 @@ type run struct {
 	queues  []restore.Queue // queues selected from the backup
 	status  map[restore.Name]restore.Status
 	nodes   int64 // export.nodes of the backup
+	begun   bool  // the "begin" step is complete
 	result  Result
 }
 
@@ -137,7 +141,9 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 		return nil, fmt.Errorf("%w, but %s", ErrCannotAppend, strings.Join(p.conflicts, "; "))
 	}
 	if len(p.conflicts) > 0 {
-		return nil, &ConflictError{p.conflicts}
+		opts.Overwrite = r.Overwrite || len(r.occupied()) > 0 // advise --overwrite only if --keep-definitions cannot help
+		opts.KeepDefinitions = r.KeepDefinitions || opts.Overwrite == r.Overwrite
+		return nil, advise(&ConflictError{p.conflicts}, opts)
 	}
 	if err := r.checkLosses(ctx, &p); err != nil {
 		return nil, err
@@ -165,6 +171,10 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	r.count()
 	if err == nil && len(r.result.Incomplete)+len(r.result.Failures) > 0 {
 		err = ErrIncomplete
+		r.refreshStatus(ctx) // finds the queues that have failed because they are occupied
+	}
+	if err != nil {
+		err = r.adviseResuming(err)
 	}
 	return &r.result, err
 }
@@ -173,7 +183,8 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	header := &r.summary.Header
 	text, appending := standby.CutUnreplicated(header.Definitions)
 	if r.result.Appended = appending; appending && r.Overwrite {
-		return plan{}, fmt.Errorf("%w; leave out --overwrite, which would delete all other messages", ErrCannotAppend)
+		r.Overwrite = false
+		return plan{}, advise(fmt.Errorf("%w; leave out --overwrite, which would delete all other messages", ErrCannotAppend), r.Options)
 	}
 	saved, err := parseExport(text)
 	if err != nil {
@@ -263,6 +274,7 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if _, err := r.step(ctx, "begin", p.queues); err != nil {
 		return err
 	}
+	r.begun = true
 	// Import the bindings before the messages. A restored message may expire at once, and its dead-letter route must exist by then.
 	if err := r.importDefinitions(ctx, afterBegin); err != nil {
 		return err
