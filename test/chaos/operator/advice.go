@@ -111,11 +111,10 @@ func (k *campaign) advise(ctx context.Context, from *cluster, commands []remedy.
 		if r.code == 0 {
 			continue
 		}
-		var refusal struct{ Commands []remedy.Command }
-		if lines := strings.Split(strings.TrimSpace(r.err), "\n"); nested || json.Unmarshal([]byte(lines[len(lines)-1]), &refusal) != nil {
+		if nested {
 			return nil
 		}
-		return k.advise(ctx, c, refusal.Commands, age, true)
+		return k.advise(ctx, c, r.commands(), age, true)
 	}
 	return nil
 }

@@ -35,10 +35,11 @@ type Stats map[string]int
 
 type campaign struct {
 	World
-	clusters [2]*cluster
-	primary  atomic.Int32 // the index of the cluster that the clients use
-	ledger   *ledger
-	stats    Stats
+	clusters    [2]*cluster
+	primary     atomic.Int32 // the index of the cluster that the clients use
+	publishBans atomic.Int32 // the clients publish nothing while it is positive
+	ledger      *ledger
+	stats       Stats
 
 	healLink  func()    // nil while the link works
 	unsettled time.Time // see settleTime

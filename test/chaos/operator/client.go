@@ -63,6 +63,9 @@ func (k *campaign) use(ctx context.Context, ch *amqp.Channel, c *cluster, q queu
 	}
 	returns := ch.NotifyReturn(make(chan amqp.Return, 1))
 	for n := 0; wait.Sleep(ctx, publishPeriod) == nil; n++ {
+		if k.publishBans.Load() > 0 {
+			continue
+		}
 		id := k.ledger.nextID(q.name)
 		confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", q.name, true, false, amqp.Publishing{DeliveryMode: 2, Body: []byte(id + padding)})
 		if err != nil {

@@ -3,12 +3,14 @@ package operator
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/ctl"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 const (
@@ -29,6 +31,15 @@ type result struct {
 }
 
 func (r result) text() string { return r.out + r.err }
+
+// commands returns the commands that an error advises with --formatter json.
+func (r result) commands() []remedy.Command {
+	var failure struct{ Commands []remedy.Command }
+	if lines := strings.Split(strings.TrimSpace(r.err), "\n"); json.Unmarshal([]byte(lines[len(lines)-1]), &failure) != nil {
+		return nil
+	}
+	return failure.Commands
+}
 
 // names reports whether the output names a queue.
 func (r result) names(queue string) bool { return strings.Contains(r.text(), "'"+queue+"'") }

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/restore"
 	"github.com/warrenmq/warren/test/chaos/promotion"
 )
 
@@ -36,7 +38,7 @@ func (k *campaign) account(ctx context.Context, e effect) error {
 	case "force_standalone_khepri_boot":
 		return k.standAlone(ctx, e)
 	case "restore":
-		return k.restored(e)
+		return k.restored(ctx, e)
 	case "follow":
 		k.excuse(c, func(m *message) bool { return e.gaveUp("--overwrite", m) || e.gaveUp("--recopy", m) })
 	case "failback":
@@ -89,9 +91,10 @@ func (k *campaign) standAlone(ctx context.Context, e effect) error {
 	})
 }
 
-// restored accounts for restore --overwrite. It deletes messages on purpose, so the other cluster need not keep them either.
-func (k *campaign) restored(e effect) error {
-	file, err := os.ReadFile(e.args[1])
+// restored accounts for restore --overwrite. It deletes messages on purpose, so the other cluster need not keep them either. If it runs to
+// its end but leaves out a queue, its advice must bring back the saved messages.
+func (k *campaign) restored(ctx context.Context, e effect) error {
+	file, err := os.ReadFile(e.args[slices.IndexFunc(e.args, func(arg string) bool { return slices.Contains(k.backups, arg) })])
 	if err != nil {
 		return err
 	}
@@ -99,11 +102,20 @@ func (k *campaign) restored(e effect) error {
 	if err != nil {
 		return err
 	}
-	saved := ids(contents)
-	deleted := func(m *message) bool { return e.gaveUp("--overwrite", m) && (!saved[m.id] || e.result.code != 0) }
+	saved, incomplete := ids(contents), strings.Contains(e.result.err, restore.ErrIncomplete.Error())
+	interrupted := e.result.code != 0 && !incomplete
+	deleted := func(m *message) bool { return e.gaveUp("--overwrite", m) && (!saved[m.id] || interrupted) }
 	k.ledger.excuse(1-e.c.index, func(m *message) bool {
 		return deleted(m) && (!m.since[e.c.index].IsZero() || m.confirmed.Before(e.c.promoted))
 	})
 	k.excuse(e.c, deleted)
-	return nil
+	if !incomplete || !e.has("--overwrite") {
+		return nil
+	}
+	k.publishBans.Add(1) // the advice is to stop the publishers first
+	defer k.publishBans.Add(-1)
+	if err := k.pause(ctx, stepPause); err != nil || k.publishBans.Load() > 1 { // an advised restore has failed too
+		return err
+	}
+	return k.advise(ctx, e.c, e.result.commands(), 2*patience, true)
 }

@@ -130,7 +130,7 @@ func (k *campaign) restore(ctx context.Context, c *cluster, ch choice) error {
 		return nil
 	}
 	flags := pick(&ch, []string{"--overwrite", "", "--overwrite --vhost / --queue " + pick(&ch, queues).name})
-	_, err := k.command(ctx, c, pick(&ch, c.survivors()), append([]string{"restore", pick(&ch, k.backups)}, strings.Fields(flags)...)...)
+	_, err := k.command(ctx, c, pick(&ch, c.survivors()), append([]string{"restore", pick(&ch, k.backups), "--formatter", "json"}, strings.Fields(flags)...)...)
 	return err
 }
 
