@@ -53,6 +53,7 @@ func (s *State) voidPromoted(q *Queue) {
 	if q.promoted != nil && s.level >= level.Seventh {
 		q.promoted = new(promotedPosition)
 	}
+	q.restored.NoteLoss(s.level >= level.Seventh)
 }
 
 // clearPromoted needs no copy-on-write, because a snapshot has the positions in its head.

@@ -3,6 +3,7 @@ package queue
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue/internal/restoring"
@@ -110,6 +111,7 @@ func (s *State) restoreBackup(m moment, c Restore) Result {
 		s.loadRestored(m, q, &c, n)
 		if c.Last {
 			q.next = max(q.next, c.Next)
+			q.windows.sortByTime(m)
 		}
 		p.Messages, p.Complete = p.Messages+n, c.Last
 		s.touch(q)
@@ -232,7 +234,7 @@ func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	if history.Seq == 0 && m.IsSubBatch() && !b.toStream {
 		return fmt.Errorf("%w: a sub-batch can be restored only into a stream, at its offset", ErrMalformed)
 	}
-	if !validSpan(&history) || (history.Seq != 0 && history.Seq+uint64(history.Count) > b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
+	if invalidSpan(history) || (history.Seq != 0 && history.Seq+uint64(history.Count) > b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
 		return fmt.Errorf("%w: restored message of %d bytes with the history %+v", ErrMalformed, m.PayloadSize(), history)
 	}
 	b.messages.Add(b.to, m)
@@ -279,20 +281,15 @@ func (r *reader) restoreCommand(q ID) Restore {
 	c := Restore{Queue: q, Backup: r.Uint64(), From: r.Uint64(), Next: r.Uint64()}
 	last, isCopy := restoring.ReadFlags(&r.Reader)
 	c.Last, c.Spans = last, restoring.ReadSpans(&r.Reader)
-	valid := c.Backup != 0 && c.Next <= MaxRestoredSeq
-	for i := range c.Spans {
-		valid = valid && validSpan(&c.Spans[i])
-	}
 	if isCopy {
 		c.Copy = &StreamCopy{Offsets: tracking.ReadValues(&r.Reader), Publishers: tracking.ReadValues(&r.Reader)}
-		valid = valid && c.validCopy()
 	}
-	if !valid {
+	if c.Backup == 0 || c.Next > MaxRestoredSeq || slices.ContainsFunc(c.Spans, invalidSpan) || (isCopy && !c.validCopy()) {
 		r.Fail()
 	}
 	return c
 }
 
-func validSpan(s *RestoreSpan) bool {
-	return s.Count > 0 && s.Seq <= MaxRestoredSeq && s.Reason <= DeliveryLimited && s.Due >= 0 && s.Due <= MaxDue && (s.Due == 0 || s.Reason == 0)
+func invalidSpan(s RestoreSpan) bool {
+	return s.Count == 0 || s.Seq > MaxRestoredSeq || s.Reason > DeliveryLimited || s.Due < 0 || s.Due > MaxDue || (s.Due != 0 && s.Reason != 0)
 }

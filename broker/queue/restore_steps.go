@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -44,13 +45,10 @@ func (c *Restore) validCopy() bool {
 		valid = valid && s.Seq >= next && s.Due == 0 && s.Reason == 0
 		next = s.Seq + uint64(s.Count)
 	}
-	for _, list := range [][]NamedValue{c.Copy.Offsets, c.Copy.Publishers} {
-		for _, v := range list {
-			valid = valid && tracking.ValidName(v.Name)
-		}
-	}
-	return valid && next <= c.Next
+	return valid && next <= c.Next && !slices.ContainsFunc(c.Copy.Offsets, invalidName) && !slices.ContainsFunc(c.Copy.Publishers, invalidName)
 }
+
+func invalidName(v NamedValue) bool { return !tracking.ValidName(v.Name) }
 
 func (s *State) copyStream(m moment, q *Queue, c *Restore) Result {
 	p := q.restoreRecord()
@@ -172,21 +170,34 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	q.windows.ids += uint64(n)
 }
 
-// addNewer adds the missing entries that are newer than the window's oldest one, and returns the other missing entries. A fail-back needs
-// that, because its IDs follow those that the standby has copied, which may fill the window.
+// addNewer adds the missing entries that are newer than the window's oldest one, newest first, and returns the other missing entries. A
+// fail-back needs that, because its IDs follow those that the standby has copied, which may fill the window.
 func (ws *windows) addNewer(m moment, w *window, entries []byte) (older []byte) {
-	timeOf := func(e []byte) int64 { return int64(binary.LittleEndian.Uint64(e[entryTime:])) }
-	for e := range slices.Chunk(entries, entryBytes) {
-		id := messageID{digest: digest(e), ttl: binary.LittleEndian.Uint32(e[entryTTL:])}
-		switch position, has := w.newest[id.digest]; {
-		case has && timeOf(w.entry(position)) >= timeOf(e):
-		case timeOf(e) > timeOf(w.entry(w.first)):
-			ws.add(w.exchange, w.settings, id, timeOf(e), m.totals.DeduplicationIDs)
-		default:
-			older = append(older, e...)
+	list := slices.Collect(slices.Chunk(entries, entryBytes))
+	for i, e := range slices.Backward(list) {
+		if position, has := w.newest[digest(e)]; has && timeOfEntry(w.entry(position)) >= timeOfEntry(e) {
+			list[i] = nil
+		} else if timeOfEntry(e) > timeOfEntry(w.entry(w.first)) {
+			ws.add(w.exchange, w.settings, messageID{digest: digest(e), ttl: binary.LittleEndian.Uint32(e[entryTTL:])}, timeOfEntry(e), m.totals.DeduplicationIDs)
+			list[i] = nil
 		}
 	}
-	return older
+	return slices.Concat(list...)
+}
+
+func timeOfEntry(e []byte) int64 { return int64(binary.LittleEndian.Uint64(e[entryTime:])) }
+
+// sortByTime restores the order after addNewer, so that the oldest IDs are evicted first. It copies the windows, so it runs once per restore.
+func (ws *windows) sortByTime(m moment) {
+	for i := 0; ws != nil && m.level >= level.Seventh && i < len(ws.list); i++ {
+		w := ws.list[i]
+		list := slices.Collect(slices.Chunk(slices.Concat(w.blocks...), entryBytes))[w.first-w.base:]
+		if byTime := func(a, b []byte) int { return cmp.Compare(timeOfEntry(a), timeOfEntry(b)) }; !slices.IsSortedFunc(list, byTime) {
+			slices.SortStableFunc(list, byTime)
+			ws.list[i] = &window{exchange: w.exchange, settings: w.settings}
+			ws.list[i].prepend(slices.Concat(list...))
+		}
+	}
 }
 
 func (q *Queue) loadStamps(m moment, stamps []StoredStamp) {
@@ -222,8 +233,7 @@ func (c RestoreDeduplication) append(dst []byte) []byte {
 func (r *reader) restoreDeduplication(q ID) RestoreDeduplication {
 	const producerBytes = uint64(len(ProducerID{}))
 	c := RestoreDeduplication{Queue: q, Backup: r.Uint64(), From: r.Uint64()}
-	entries := uint64(r.Uint32())
-	if entries > 0 {
+	if entries := uint64(r.Uint32()); entries > 0 {
 		c.Window = WindowPart{r.Uint64(), r.deduplication(), slices.Clone(r.Take(entries * uint64(entryBytes)))}
 	}
 	c.Stamps = make([]StoredStamp, r.Count32(int(producerBytes)+8))
@@ -238,8 +248,8 @@ func (r *reader) restoreDeduplication(q ID) RestoreDeduplication {
 }
 
 // RestoreTracking loads stored offsets and publishing IDs from a backup. Like RestoreDeduplication, it continues a Restore, counts as one
-// message in RestoreProgress, and must be sent after the backup's messages. It changes no publisher that the stream already has. From
-// level 5, it replaces stored offsets, because those refer to the stream before or during the restore and could skip restored messages.
+// message in RestoreProgress, and must be sent after the backup's messages. Only an append, from level 7, raises a publishing ID.
+// From level 5, it replaces stored offsets, because those refer to the stream before or during the restore and could skip restored messages.
 // Result.Refused lists the indexes of the offsets that did not fit, and RestoreProgress counts them.
 type RestoreTracking struct {
 	Queue        ID
@@ -286,7 +296,7 @@ func (c RestoreTracking) applyToStream(q *Queue, m moment) Result {
 		}
 	}
 	for _, publisher := range c.Publishers {
-		if _, known := q.Sequence(publisher.Name); !known {
+		if q.streamOrEmpty().publishers.Accepts(publisher, p.IsAppend() && m.level >= level.Seventh) {
 			q.importSequence(publisher)
 		}
 	}
@@ -302,11 +312,7 @@ func (c RestoreTracking) appendTo(dst []byte) []byte {
 func (r *reader) restoreTracking(q ID) RestoreTracking {
 	c := RestoreTracking{Queue: q, Backup: r.Uint64(), From: r.Uint64()}
 	c.Offsets, c.Publishers = tracking.ReadValues(&r.Reader), tracking.ReadValues(&r.Reader)
-	valid := c.Backup != 0
-	for _, publisher := range c.Publishers {
-		valid = valid && tracking.ValidName(publisher.Name)
-	}
-	if !valid {
+	if c.Backup == 0 || slices.ContainsFunc(c.Publishers, invalidName) {
 		r.Fail()
 	}
 	return c

@@ -199,14 +199,55 @@ func TestRestoreLoadsDeduplicationStateOnceAndKeepsTheNewestIDs(t *testing.T) {
 }
 
 func TestRestoredIDsDisplaceOnlyOlderOnes(t *testing.T) {
-	for l, want := range map[uint64][]byte{level.Sixth: {1, 2, 5}, level.Seventh: {5, 3, 4}} {
+	for l, want := range map[uint64][]byte{level.Sixth: {1, 2, 5}, level.Seventh: {3, 4, 5}} {
 		g := newGroup(t)
 		g.do(Level{Level: l}, Configure{1, Settings{Name: "q", Deduplication: deduplicationSeed(0).Window.Settings}})
 		g.restore(Applied, Restore{Queue: 1, Backup: 7}, RestoreSpan{At: 1})
 		g.do(deduplicationSeed(1, 1, 2, 5), deduplicationSeed(2, 1, 2, 3, 4, 5), deduplicationSeed(3, 1, 2)) // a higher ID has a later time
+		g.restore(Applied, Restore{Queue: 1, Backup: 7, From: 4, Last: true})
 		got := restored(t, g.state).Queue(1).Capture(nil).Windows()[0].Entries
 		if !bytes.Equal(got, deduplicationSeed(0, want...).Window.Entries) || g.state.Totals() != expectedTotals(g.state) {
 			t.Errorf("level %d: the window is %v, want the IDs %v", l, got, want)
 		}
 	}
 }
+
+// The order decides which ID the next publish evicts.
+func TestARestoreLeavesTheNewestIDsOfBothWindowsInOrder(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		ids := rapid.Map(rapid.SliceOfNDistinct(rapid.ByteRange(1, 9), 1, 3, rapid.ID), func(list []byte) []byte { return slices.Sorted(slices.Values(list)) })
+		live, saved := ids.Draw(r, "live"), ids.Draw(r, "saved")
+		split := rapid.IntRange(0, len(saved)).Draw(r, "split")
+		g := newGroup(t)
+		g.do(Level{Level: level.Seventh}, Configure{1, Settings{Name: "q", Deduplication: deduplicationSeed(0).Window.Settings}})
+		g.restore(Applied, Restore{Queue: 1, Backup: 7}, RestoreSpan{At: 1})
+		g.do(deduplicationSeed(1, live...), deduplicationSeed(2, saved[split:]...), deduplicationSeed(3, saved[:split]...))
+		g.restore(Applied, Restore{Queue: 1, Backup: 7, From: 4, Last: true})
+		want := slices.Compact(slices.Sorted(slices.Values(slices.Concat(live, saved))))
+		want = want[max(len(want)-3, 0):]
+		got := restored(t, g.state).Queue(1).Capture(nil).Windows()[0].Entries
+		if !bytes.Equal(got, deduplicationSeed(0, want...).Window.Entries) || g.state.Totals() != expectedTotals(g.state) {
+			r.Fatalf("the window is %v, want the IDs %v", got, want)
+		}
+	})
+}
+
+func TestAnAppendRaisesOnlyThePublishingIDsThatNoClientHasUsed(t *testing.T) {
+	for _, full := range []bool{false, true} { // a full table may have evicted a declared publisher
+		g := newLevel4Stream(t)
+		copied := []NamedValue{{Name: "ahead", Value: 9}, {Name: "behind", Value: 5}, {Name: "declared", Value: 5}}
+		want := "[{ahead 9} {behind 8} {declared 5} {new 8}]"
+		for full && len(copied) < MaxStreamPublishers {
+			copied, want = append(copied, NamedValue{Name: fmt.Sprint("z", len(copied))}), "[{ahead 9} {behind 5} {declared 5} {z10 0}]"
+		}
+		g.do(Level{Level: level.Seventh}, Restore{Queue: 1, Backup: 5, Next: 1}, RestoreTracking{Queue: 1, Backup: 5, Publishers: copied},
+			Restore{Queue: 1, Backup: 5, Next: 1, From: 1, Last: true}, DeclarePublisher{Queue: 1, Reference: "declared"})
+		saved := []NamedValue{{Name: "ahead", Value: 8}, {Name: "behind", Value: 8}, {Name: "declared", Value: 8}, {Name: "new", Value: 8}}
+		g.do(Restore{Queue: 1, Backup: appendBackup}, RestoreTracking{Queue: 1, Backup: appendBackup, Publishers: saved})
+		if got := fmt.Sprint(g.state.Queue(1).Publishers()[:min(len(g.state.Queue(1).Publishers()), 4)]); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+const appendBackup = 0xa99e<<48 | 7

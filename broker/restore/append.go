@@ -18,7 +18,7 @@ import (
 //	16 bits  appendTag
 //	16 bits  of the backup's ID, which depend only on the fencing
 //	32 bits  of the backup's ID, plus the number of messages
-const appendTag = 0xa99e
+const appendTag = 0xa99e // the queue's state machine knows it too
 
 func appendID(backup, messages uint64) uint64 {
 	return appendTag<<48 | backup&(math.MaxUint16<<32) | (backup+messages)&math.MaxUint32
@@ -78,14 +78,16 @@ func (s *Service) beginAppend(ctx context.Context, target queue.ID, backup uint6
 	return Status{State: Partial}, nil
 }
 
-var errNoAppend = fmt.Errorf("%w: a backup of unreplicated messages cannot have checkpoints, stored offsets, the state of publishers "+
+var errNoAppend = fmt.Errorf("%w: a backup of unreplicated messages cannot have checkpoints, stored offsets, producer stamps "+
 	"or unfinished MQTT handshakes", ErrInvalid)
 
 // canAppend reports whether a record may be part of an append. The others could make the cluster's clients skip or drop messages.
 func canAppend(record backup.Record) bool {
 	switch record := record.(type) {
-	case *backup.Checkpoint, *backup.Stamps, *backup.Tracking:
+	case *backup.Checkpoint, *backup.Stamps:
 		return false
+	case *backup.Tracking:
+		return len(record.Offsets) == 0
 	case *backup.Session:
 		return record.Exchanges == nil
 	}

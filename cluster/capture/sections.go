@@ -157,6 +157,9 @@ func (r *entryReader) writeSection(q section, at time.Time, emit func(backup.Rec
 		deduplication = deduplicationRecords(q.Capture)
 	case queued+scheduled+deadLetters > 0, q.copied.Next > 0 && q.copied.Next < q.NextSeq: // the ID of a consumed message counts too
 		deduplication = windowRecords(q.Capture)
+		if queued > 0 && queued == q.NextSeq-max(q.copied.Next, 1) { // otherwise a publishing ID could cover a message that is gone
+			deduplication = appendPublishers(deduplication, q.Capture)
+		}
 	}
 	err := emit(&backup.Queue{
 		Kind: backup.KindQueue, Captured: at, NextSeq: q.NextSeq, DeduplicationRecords: uint64(len(deduplication)),
@@ -224,6 +227,10 @@ func deduplicationRecords(q *queue.Capture) (records []backup.Record) {
 	for offsets := range slices.Chunk(q.Offsets, backup.MaxRecordIDs) {
 		records = append(records, &backup.Tracking{Offsets: offsets})
 	}
+	return appendPublishers(records, q)
+}
+
+func appendPublishers(records []backup.Record, q *queue.Capture) []backup.Record {
 	for publishers := range slices.Chunk(q.Publishers, backup.MaxRecordIDs) {
 		records = append(records, &backup.Tracking{Publishers: publishers})
 	}

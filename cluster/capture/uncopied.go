@@ -8,7 +8,8 @@ import (
 )
 
 // SkipCopied makes Read leave out the messages that another cluster has received, and all other state of their queues except
-// the deduplication windows of a queue that has had further messages. A queue without a position is read whole. Size does not change.
+// the deduplication windows and publishing IDs of a queue that has had further messages. A queue without a position is read whole.
+// Size does not change.
 func (c *Capture) SkipCopied(positions map[queue.ID]queue.Position) { c.copied = positions }
 
 // section is the part of a captured queue that a backup includes.

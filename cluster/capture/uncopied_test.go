@@ -26,6 +26,10 @@ func uncopied(t *testing.T, c *queue.Capture, from storage, p queue.Position) st
 		case *backup.Queue:
 		case *backup.Message:
 			got = append(got, fmt.Sprintf("%d:%s", r.Seq, r.Body))
+		case *backup.Tracking:
+			if len(r.Offsets) > 0 {
+				t.Error("wrote stored offsets")
+			}
 		default:
 			t.Errorf("wrote a %T", r)
 		}
@@ -79,6 +83,28 @@ func TestCopiedScheduledMessagesAndDeadLettersAreSkipped(t *testing.T) {
 	} {
 		if got := uncopied(t, s.Queue(1).Capture(nil), log, p); got != want {
 			t.Errorf("after %+v: %s, want %s", p, got, want)
+		}
+	}
+}
+
+// A publishing ID would make the other cluster drop the resend of a message that neither cluster has.
+func TestPublishingIDsNeedAllUncopiedMessages(t *testing.T) {
+	for _, c := range []struct {
+		removed int // segments
+		next    uint64
+		want    bool
+	}{{0, 0, true}, {0, 5, true}, {0, 13, false}, {1, 0, false}, {1, 5, false}, {1, 9, true}} {
+		stream, files := archivedStream(t)
+		stream.Segments = stream.Segments[c.removed:]
+		got := false
+		err := writeSections([]section{{stream, &queue.Position{Next: c.next}}}, time.Time{}, files, func(r backup.Record) error {
+			if r, is := r.(*backup.Tracking); is {
+				got = fmt.Sprint(r.Publishers) == "[{p 3}]"
+			}
+			return nil
+		})
+		if err != nil || got != c.want {
+			t.Errorf("%+v: got %t, %v", c, got, err)
 		}
 	}
 }

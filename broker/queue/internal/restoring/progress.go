@@ -37,6 +37,16 @@ func (p *Record) InProgress() bool { return p != nil && p.Backup != 0 && !p.Comp
 // RejectsPublishes reports whether a restore that preserves sequence numbers is in progress. The receiver may be nil.
 func (p *Record) RejectsPublishes() bool { return p != nil && p.Numbered && !p.Complete }
 
+// IsAppend reports whether the backup has the unreplicated messages of a fenced cluster. See appendTag in broker/restore.
+func (p *Record) IsAppend() bool { return p != nil && p.Backup>>48 == 0xa99e && !p.Numbered }
+
+// NoteLoss makes an append start over, because the fenced cluster may have the last copy of a lost message. The receiver may be nil.
+func (p *Record) NoteLoss(seventhLevel bool) {
+	if seventhLevel && p.IsAppend() && p.Copied == 0 {
+		p.Messages = 0
+	}
+}
+
 // Start begins the restore of another backup. It keeps Delivered, because the queue may still hold messages of the previous one.
 func (p *Record) Start(backup uint64, numbered bool) {
 	p.Progress, p.CopiedAt, p.Copying = Progress{Backup: backup, Numbered: numbered}, 0, false

@@ -41,6 +41,13 @@ func (p *Publishers) Get(name string) Publisher {
 	return Publisher{}
 }
 
+// Accepts reports whether a restore may set a publishing ID. An append may also raise one, unless the table is full: it may then have
+// evicted the declaration of a publisher that uses the IDs in between for other messages.
+func (p *Publishers) Accepts(v NamedValue, appending bool) bool {
+	r := p.Get(v.Name)
+	return (!appending && !r.Stored) || (appending && p.Len() < MaxPublishers && (!r.Stored || r.Value < v.Value))
+}
+
 // Use returns a publisher's record, or nil, and makes it the most recently used one.
 func (p *Publishers) Use(name []byte) *Publisher {
 	e := p.order.Back()
