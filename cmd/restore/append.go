@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/level"
@@ -23,6 +24,10 @@ const maxAppendImportBytes = 512 << 10
 
 // planAppend completes the result of makeAppendPlan with what depends on the cluster's pair and its MQTT sessions.
 func (r *run) planAppend(ctx context.Context, saved export, c cluster) (plan, error) {
+	// A deleted queue is not declared again for its deduplication IDs alone.
+	deleted := func(q restore.Queue) bool { return q.Messages == 0 && r.status[q.Name].State == restore.Missing }
+	r.queues, r.summary = slices.DeleteFunc(r.queues, deleted), new(*r.summary)
+	r.summary.Queues = slices.DeleteFunc(slices.Clone(r.summary.Queues), func(q backup.QueueSummary) bool { return deleted(restore.QueueOf(&q.Queue)) })
 	p := makeAppendPlan(saved, r.queues, c)
 	var pair standby.Status
 	if err := r.get(ctx, control.Path("standby"), &pair); err != nil {

@@ -235,6 +235,43 @@ func TestAnAppendSkipsNothingIfTheUnreplicatedMessagesChange(t *testing.T) {
 	}
 }
 
+func TestAnAppendIsRepeatedIfTheQueueHasLostMessagesSince(t *testing.T) {
+	for _, budget := range []int{2, -1} {
+		n, q := newLiveNode(t)
+		n.topology.SetLevel(level.Seventh)
+		must(t, n.apply(queue.EncodeCommands(queue.Level{Level: level.Seventh})))
+		opts := Options{Warn: func(string) {}, Progress: func(string, int64) {}}
+		n.budget = budget
+		if _, err := Run(t.Context(), n, bytes.NewReader(unreplicatedStream(t)), opts); (err == nil) != (budget == -1) {
+			t.Fatal(err)
+		}
+		must(t, n.apply(queue.EncodeCommands(
+			queue.CloseSegment{Queue: q.ID(), Last: 11}, queue.CommitSegment{Queue: q.ID(), Number: 1}, queue.GiveUpSegment{Queue: q.ID(), Number: 1})))
+		before := q.NextSeq()
+		for range 2 {
+			_, err := Run(t.Context(), n, bytes.NewReader(unreplicatedStream(t)), opts)
+			must(t, err)
+		}
+		if appended := q.NextSeq() - before; n.state.LostQueues() != 1 || appended != 30 {
+			t.Errorf("budget %d: %d queue(s) have lost messages, and %d of 30 were appended since", budget, n.state.LostQueues(), appended)
+		}
+	}
+}
+
+func TestDeduplicationIDsAloneDoNotRecreateADeletedQueue(t *testing.T) {
+	var file bytes.Buffer
+	header := backup.Header{Definitions: standby.MarkUnreplicated([]byte(`{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"deleted"}]}`))}
+	w, err := backup.NewWriterVersion(&file, header, backup.Version2)
+	must(t, err)
+	must(t, w.Write(&backup.Queue{VHost: "/", Name: "deleted", Kind: backup.KindQueue, NextSeq: 2, DeduplicationRecords: 1}),
+		w.Write(&backup.Window{Entries: make([]byte, queue.WindowEntryBytes)}), w.Close())
+	n, _ := newLiveNode(t)
+	result, err := Run(t.Context(), n, bytes.NewReader(file.Bytes()), Options{Warn: func(string) {}, Progress: func(string, int64) {}})
+	if err != nil || result.Queues+result.Skipped+len(result.Losses) > 0 || slices.Contains(n.requests, "POST definitions") {
+		t.Errorf("got %+v, %v after %q", result, err, n.requests)
+	}
+}
+
 func TestAnAppendCannotChangeOffsetsOrCheckpoints(t *testing.T) {
 	for _, records := range [][]backup.Record{
 		{&backup.Checkpoint{Key: workerstate.Key{VHost: "/", Name: "shovel", Kind: workerstate.Shovel}}},
