@@ -84,7 +84,18 @@ func backupCommand() *command {
 			case verify:
 				return verifyBackupFile(c, args[0], object)
 			}
-			return takeBackup(c, args[0], object, query, force)
+			if err = takeBackup(c, args[0], object, query, force); err != nil || !unreplicated {
+				return err
+			}
+			// The backup leaves out the messages that the new primary has received, even if it cannot read them.
+			preview, err := requestFailback(c, standby.FailbackRequest{DryRun: true})
+			if err != nil {
+				c.out.warn("cannot check whether the new primary has unreadable messages; run doctor there before you replace this cluster's data")
+			}
+			for _, text := range append(preview.Warnings, preview.Losses...) {
+				c.out.warn("in a fail-back with this backup, " + text)
+			}
+			return nil
 		},
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/backup"
 )
 
 const discardedQueues = `[
@@ -114,6 +116,25 @@ func TestGivingUpMessagesNamesTheQueueAndTheNodesThatMayHaveThem(t *testing.T) {
 			r := run(t, f.serve(t), strings.Fields("give_up_messages s "+args)...)
 			if r.code != 0 || !strings.Contains(r.err, "Queues: 's' in vhost '/' "+want) {
 				t.Errorf("%q: %+v, want %q", args, r, want)
+			}
+		}
+	}
+}
+
+func TestABackupOfUnreplicatedMessagesWarnsOfTheLossesOfAFailback(t *testing.T) {
+	var file strings.Builder
+	if w, err := backup.NewWriter(&file, backup.Header{Definitions: []byte("{}")}); err != nil || w.Close() != nil {
+		t.Fatal(err)
+	}
+	for preview, want := range map[string]string{
+		`{"losses":["the new primary cannot read q"]}`: "the new primary cannot read q",
+		`{"warnings":["t may have been cleared"]}`:     "t may have been cleared",
+		`503 {"reason":"down"}`:                        "cannot check whether the new primary has unreadable messages",
+	} {
+		f := &fake{answers: map[string]string{"POST /api/warren/dry-run/standby/failback": preview, "GET /api/warren/backup": file.String()}}
+		for _, mode := range []string{"--dry-run", "--force"} {
+			if r := run(t, f.serve(t), "backup", t.TempDir()+"/file", "--unreplicated", mode); r.code != 0 || !strings.Contains(r.err, want) {
+				t.Errorf("%s %s: %+v, want %q", preview, mode, r, want)
 			}
 		}
 	}
