@@ -176,8 +176,6 @@ type startedBackup struct {
 	backupContents
 	capture  Capture
 	progress backupProgress
-
-	recoveryPoint time.Time // set for a backup of unreplicated messages
 }
 
 // startBesideMoves repeats startBackup while a queue is between two groups.
@@ -323,7 +321,7 @@ func writeMQTTState(ctx context.Context, w *backup.Writer, store mqttstate.Store
 	if err := writeSessions(w, store, progress, vhost, selected); err != nil || onlyQueue != "" {
 		return err
 	}
-	return writeRetained(ctx, w, store, vhost, 0, now, func(*mqttstate.Retained) bool { return true })
+	return writeRetained(ctx, w, store, vhost, 0, now)
 }
 
 // writeSessions writes the selected persistent sessions of a virtual host.
@@ -355,15 +353,11 @@ func writeSessions(w *backup.Writer, store mqttstate.Store, progress *backupProg
 	return nil
 }
 
-// writeRetained writes the selected retained messages of a virtual host.
-func writeRetained(ctx context.Context, w *backup.Writer, store mqttstate.Store, vhost string, after uint64, now func() time.Time,
-	selected func(*mqttstate.Retained) bool) error {
+// writeRetained writes the retained messages of a virtual host that follow an update number.
+func writeRetained(ctx context.Context, w *backup.Writer, store mqttstate.Store, vhost string, after uint64, now func() time.Time) error {
 	for r, err := range mqttstate.RetainedAfter(ctx, store, vhost, "", after, now) {
 		if err != nil {
 			return fmt.Errorf("cannot read the retained messages for a backup: %w", err)
-		}
-		if !selected(r) {
-			continue
 		}
 		if err := w.Write(&backup.Retained{VHost: vhost, Retained: *r}); err != nil {
 			return err

@@ -33,7 +33,8 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 	}
 	b.header.Cluster, b.header.Definitions = definitions.ClusterName, standby.MarkUnreplicated(text)
 	b.progress.format = backup.VersionFor(b.header.Level)
-	b.capture, b.recoveryPoint, err = s.unreplicated(ctx, b.queues)
+	var recoveryPoint time.Time
+	b.capture, recoveryPoint, err = s.unreplicated(ctx, b.queues)
 	switch {
 	case errors.Is(err, standby.ErrConflict), errors.Is(err, standby.ErrInvalid):
 		return nil, api.NewError(http.StatusConflict, "conflict", err.Error())
@@ -41,10 +42,13 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 		return nil, err
 	case err != nil:
 		return nil, api.NewError(http.StatusServiceUnavailable, "service_unavailable", err.Error())
-	case b.recoveryPoint.IsZero():
+	case recoveryPoint.IsZero():
 		b.header.Definitions = standby.MarkWholeQueues(text)
 	}
 	if c, known := b.capture.(standby.OriginCapture); known {
+		if _, since := c.Retained(); since.Unix() > 0 {
+			b.header.Definitions = standby.MarkRetainedSince(text, since)
+		}
 		origin := c.Origin()
 		if b.header.ID = origin.BackupID; origin.NothingToSave {
 			b.backupContents, b.header.Definitions = backupContents{}, standby.MarkUnreplicated([]byte("{}"))
@@ -55,12 +59,12 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 }
 
 // writeUnreplicated writes the unreplicated messages, retained messages and deduplication IDs, and the MQTT sessions that read those messages.
-// It leaves out the state that the new primary has advanced on its own: MQTT flows, checkpoints, publishers and stored offsets.
+// It leaves out the state that the new primary has advanced on its own: MQTT flows, checkpoints and stored offsets.
 func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *startedBackup, scope backupScope) error {
 	written, marker := make(map[mqttstate.QueueRef]bool), newDuplicateMarker(w.Write, b.capture, b.queues)
-	after, since, withIDs := uint64(0), b.recoveryPoint, false
+	after, withIDs := uint64(0), false
 	if c, known := b.capture.(standby.OriginCapture); known {
-		after, since = c.Retained()
+		after, _ = c.Retained()
 		withIDs = b.header.Level >= level.Seventh // a cluster below that level could not append them, and rejects such a backup anyway
 	}
 	err := b.capture.Read(b.queues, func(r backup.Record) error {
@@ -73,7 +77,7 @@ func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *
 				written[mqttstate.QueueRef{VHost: r.VHost, Name: r.Name}] = r.Messages() > 0
 				return marker.begin(r)
 			}
-		case *backup.Window:
+		case *backup.Window, *backup.Tracking:
 			if withIDs {
 				return w.Write(r)
 			}
@@ -96,7 +100,7 @@ func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *
 		if scope.queue != "" {
 			continue
 		}
-		if err := writeRetained(ctx, w, s.mqttStore, vhost, after, s.now, func(r *mqttstate.Retained) bool { return r.Stored.After(since) }); err != nil {
+		if err := writeRetained(ctx, w, s.mqttStore, vhost, after, s.now); err != nil {
 			return err
 		}
 	}

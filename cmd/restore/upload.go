@@ -70,10 +70,13 @@ func (r *run) loadMQTT(ctx context.Context) error {
 	if records == 0 {
 		return nil
 	}
+	since, skipped := standby.RetainedSince(r.summary.Header.Definitions), 0
 	report, err := r.upload(ctx, "", func(record backup.Record) (send, last bool) {
 		switch record := record.(type) {
 		case *backup.Retained:
-			send = r.scope.queue == "" && r.scope.has(restore.Name{VHost: record.VHost})
+			if send = r.scope.queue == "" && r.scope.has(restore.Name{VHost: record.VHost}); send && record.Stored.Before(since) {
+				send, skipped = false, skipped+1
+			}
 		case *backup.Session:
 			send = r.scope.has(restore.Name{VHost: record.VHost, Name: mqttstate.QueueName(record.ClientID)})
 		default:
@@ -82,6 +85,9 @@ func (r *run) loadMQTT(ctx context.Context) error {
 		records--
 		return send, records == 0
 	})
+	if skipped > 0 {
+		r.Warn(fmt.Sprintf("skipped %d retained MQTT message(s) from before the recovery point, which the new primary has probably received", skipped))
+	}
 	r.result.Retained, r.result.Sessions = report.Retained, report.Sessions
 	r.reportMQTT("retained message(s)", report.Retained)
 	r.reportMQTT("session(s)", report.Sessions)

@@ -2,7 +2,9 @@ package standby
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
+	"time"
 )
 
 // unreplicatedPrefix starts the definitions of a backup that has only the messages that a fenced cluster's standby lacked. It wraps them
@@ -33,4 +35,21 @@ func MarkWholeQueues(definitions []byte) []byte {
 // HasWholeQueues reports whether the definitions of a backup have the mark of MarkWholeQueues.
 func HasWholeQueues(definitions []byte) bool {
 	return bytes.HasSuffix(definitions, []byte(wholeQueuesMark+"]"))
+}
+
+const retainedSinceField = `{"retained_since":%d,`
+
+// MarkRetainedSince is like MarkUnreplicated, for a backup whose retained MQTT messages from before a time were probably copied. A restore
+// skips those, because the new primary may have cleared them.
+func MarkRetainedSince(definitions []byte, since time.Time) []byte {
+	return MarkUnreplicated(append(fmt.Appendf(nil, retainedSinceField, since.UnixMilli()), definitions[1:]...))
+}
+
+// RetainedSince returns the time of MarkRetainedSince, or zero.
+func RetainedSince(definitions []byte) time.Time {
+	var ms int64
+	if _, err := fmt.Fscanf(bytes.NewReader(definitions), unreplicatedPrefix+retainedSinceField, &ms); err != nil {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms)
 }

@@ -15,8 +15,10 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/internal/standby"
 	mc "github.com/warrenmq/warren/test/mqttclient"
+	sc "github.com/warrenmq/warren/test/streamclient"
 )
 
 func (p pairTest) retain(c region, payload string, topics ...string) {
@@ -94,6 +96,77 @@ func TestFailbackBringsARestoredRetainedMessage(t *testing.T) {
 		p.promote()
 		p.failBack(heal)
 		p.expectRetained(p.west, "old")
+	})
+}
+
+// The old primary has gone back in time, so the log index of the copied retained messages proves nothing.
+func TestFailbackNamesTheRetainedMessagesThatMayHaveBeenCleared(t *testing.T) {
+	withSingleNodes(t, func(p pairTest) {
+		east := p.east.Machines[0]
+		p.follow()
+		p.retain(p.east, "copied", "old-cleared", "old-kept")
+		time.Sleep(2 * time.Minute)
+		p.retain(p.east, "recent", "recent-cleared", "recent-kept")
+		early := east.copyDisk()
+		p.retain(p.east, "last", "last")
+		p.catchUp()
+		heal := p.cutLink()
+		east.Kill()
+		east.replaceDisk(early)
+		p.check(p.awaitWhole())
+		p.promote()
+		p.retain(p.west, "", "old-cleared", "recent-cleared")
+		heal()
+		p.check(p.east.site.AwaitRole(p.Context(), "fenced"))
+		if file := (restoreNode{m: east}).must(p.T, http.MethodGet, "/api/warren/backup?unreplicated=true", ""); !bytes.Contains(file, []byte("old-cleared")) {
+			p.Error("the backup lacks a retained message that the new primary may never have received")
+		}
+		p.expectRefusal(p.east, "a retained message", http.MethodPost, failbackPath, standby.FailbackRequest{}, "old-cleared")
+		done := p.requestFailback(p.east, standby.FailbackRequest{AcceptLoss: true})
+		if warnings := fmt.Sprint(done.Warnings); len(done.Losses) != 1 || !strings.Contains(warnings, "recent-cleared") || strings.Contains(warnings, "-kept") {
+			p.Errorf("the result has the losses %q and the warnings %q", done.Losses, done.Warnings)
+		}
+		p.expectRetained(p.west, "last old-kept recent-cleared recent-kept")
+	})
+}
+
+func TestFailbackBringsThePublishingIDs(t *testing.T) {
+	withSingleNodes(t, func(p pairTest) {
+		publish := func(c region, reference string, ids ...uint64) {
+			s := openStreamSession(p.T, c.Cluster, c.Machines[0])
+			defer s.Close()
+			s.do(sc.DeclarePublisher, uint8(0), reference, "events")
+			for _, id := range ids {
+				s.publish(id)
+			}
+		}
+		p.east.client().fillQueue("events", wire.Table{"x-queue-type": "stream"})
+		publish(p.east, "idle", 1)
+		publish(p.east, "moved", 1)
+		p.follow()
+		heal := p.cutLink()
+		for _, reference := range []string{"idle", "moved", "new"} {
+			publish(p.east, reference, 2, 3)
+		}
+		p.promote()
+		publish(p.west, "moved") // it may number its next message 2
+		p.failBack(heal)
+		s := openStreamSession(p.T, p.west.Cluster, p.west.Machines[0])
+		defer s.Close()
+		for reference, want := range map[string]uint64{"idle": 3, "moved": 1, "new": 3} {
+			if got := s.do(sc.QueryPublisherSequence, reference, "events").Uint64(); got != want {
+				p.Errorf("%s has the publishing ID %d, want %d", reference, got, want)
+			}
+		}
+	}, func(r *regions) {
+		for _, c := range []region{r.east, r.west} {
+			configure := c.configure
+			c.configure = func(cfg *node.Config) {
+				configure(cfg)
+				host, _, _ := strings.Cut(cfg.Listen, ":")
+				cfg.Protocols.Stream.Listen = host + backupStreamPort
+			}
+		}
 	})
 }
 

@@ -66,10 +66,7 @@ func (c *Command) Failback(ctx context.Context, request standby.FailbackRequest,
 	if err := primary.open(ctx); err != nil {
 		return report, c.explain(ctx, err)
 	}
-	for _, text := range primary.unreadable { // its positions still cover these messages
-		report.Losses = append(report.Losses, fmt.Sprintf("this cluster may have the last copy of messages that the new primary cannot read "+
-			"(%s); run doctor there, and repair the messages or give them up, which lets a fail-back bring them", standby.Printable(text)))
-	}
+	report.Losses = append(report.Losses, primary.unreadable...)
 	if n := c.NonDurable(ctx); n > 0 {
 		report.Losses = append(report.Losses, fmt.Sprintf("%d message(s) in this cluster's non-durable queues cannot be brought over", n))
 	}

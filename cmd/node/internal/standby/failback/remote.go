@@ -110,7 +110,10 @@ func (r *remote) open(ctx context.Context) error {
 		return fmt.Errorf("the fail-back needs the new primary: %w", err)
 	}
 	r.ownCACert, r.recoveryPoint = r.fenced.Peer.CACert, response.RecoveryPoint // the default of follow
-	r.unreadable = response.Unreadable
+	for _, text := range response.Unreadable {                                  // its positions still cover these messages
+		r.unreadable = append(r.unreadable, fmt.Sprintf("this cluster may have the last copy of messages that the new primary cannot read "+
+			"(%s); run doctor there, and repair the messages or give them up, which lets a fail-back bring them", standby.Printable(text)))
+	}
 	if response.CACert != nil {
 		r.ownCACert = *response.CACert
 	}

@@ -68,21 +68,29 @@ func (s Server) compareRetained(ctx context.Context, body io.Reader) (others []o
 	return others, nil
 }
 
-// retainedCheck finds the fenced cluster's retained messages that the new primary has never had, and will not take.
+// retainedCheck finds the fenced cluster's retained messages that the new primary will not take, and those that it may have cleared.
 type retainedCheck struct {
 	primary *remote
 	copied  time.Time // the recovery point, or zero if it is unknown
+	since   time.Time // see standby.RetainedSince
 
-	batch []retainedVersion
-	bytes int
-	lost  []string // the first maxQuoted
-	count int
+	batch         []retainedVersion // each message twice: with its digest, and with none, which differs from any message
+	bytes         int
+	lost, brought []string
 }
 
-// run reads the backup, and describes the losses.
-func (c *retainedCheck) run(ctx context.Context, file io.ReadSeeker) (losses []string, err error) {
+// note adds the message to a list of at most maxLogged messages.
+func (v retainedVersion) note(list []string, outcome string) []string {
+	if len(list) >= maxLogged {
+		return append(list[:maxLogged], "more retained MQTT messages are affected than can be listed")
+	}
+	return append(list, fmt.Sprintf("the retained MQTT message of topic %.300q in virtual host %q %s", v.Topic, v.VHost, outcome))
+}
+
+// run reads the backup.
+func (c *retainedCheck) run(ctx context.Context, file io.ReadSeeker) error {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return nil, err
+		return err
 	}
 	reader, err := backup.NewReader(file)
 	for err == nil {
@@ -95,15 +103,13 @@ func (c *retainedCheck) run(ctx context.Context, file io.ReadSeeker) (losses []s
 	if err == io.EOF {
 		err = c.flush(ctx)
 	}
-	if more := c.count - len(c.lost); more > 0 {
-		c.lost = append(c.lost, fmt.Sprintf("%d more retained MQTT message(s) are not brought over", more))
-	}
-	return c.lost, err
+	return err
 }
 
 func (c *retainedCheck) add(ctx context.Context, r *backup.Retained) error {
-	c.batch = append(c.batch, retainedVersion{[]byte(r.VHost), []byte(r.Topic), digestOf(&r.Retained), r.Stored})
-	if c.bytes += len(r.VHost) + len(r.Topic); len(c.batch) < maxCompared && c.bytes < maxComparedBytes {
+	vhost, topic := []byte(r.VHost), []byte(r.Topic)
+	c.batch = append(c.batch, retainedVersion{vhost, topic, digestOf(&r.Retained), r.Stored}, retainedVersion{vhost, topic, nil, r.Stored})
+	if c.bytes += 2 * (len(vhost) + len(topic)); len(c.batch) < maxCompared && c.bytes < maxComparedBytes {
 		return nil
 	}
 	return c.flush(ctx)
@@ -122,19 +128,27 @@ func (c *retainedCheck) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	exists := make([]bool, len(batch))
 	for _, other := range response.Retained {
 		if other.Index < 0 || other.Index >= len(batch) {
 			return standby.Invalid("the other cluster's message is malformed; check that both clusters run the same release")
 		}
 		own, age := batch[other.Index], "an older"
+		if exists[other.Index] = true; own.Digest == nil {
+			continue
+		}
 		if other.Stored.After(own.stored) {
 			if age = "a newer"; !own.stored.After(c.copied) { // the new primary had this version, and has replaced it
 				continue
 			}
 		}
-		if c.count++; len(c.lost) < maxQuoted {
-			c.lost = append(c.lost, fmt.Sprintf("the retained MQTT message of topic %.300q in virtual host %q is not brought over, "+
-				"because the new primary has %s one; to keep it, publish it there", own.Topic, own.VHost, age))
+		c.lost = own.note(c.lost, "is not brought over, because the new primary has "+age+" one; to keep it, publish it there")
+	}
+	for i := 1; i < len(batch); i += 2 { // a cleared message leaves no trace, so it looks like one that never arrived
+		if !exists[i] && batch[i].stored.Before(c.since) {
+			c.lost = batch[i].note(c.lost, "is not brought over, because the new primary has probably cleared it; to keep it, publish it there")
+		} else if !exists[i] {
+			c.brought = batch[i].note(c.brought, "is brought over; if a client has cleared it on the new primary, clear it again")
 		}
 	}
 	return nil

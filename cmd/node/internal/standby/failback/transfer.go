@@ -38,7 +38,10 @@ func (t *transfer) run(ctx context.Context, file *backupFile) error {
 	if err := t.restore(ctx, file, summary); err != nil {
 		return t.explain(cmp.Or(file.refusal, err))
 	}
-	if len(t.report.Losses) > 0 && !t.acceptsLoss() {
+	if err := t.primary.open(ctx); err != nil { // messages may have become unreadable during the transfer
+		return t.explain(err)
+	}
+	if t.addLosses(t.primary.unreadable); len(t.report.Losses) > 0 && !t.acceptsLoss() {
 		return remedy.With(standby.Conflict("the new primary lacks messages after the transfer: %s. This cluster has kept its data. "+
 			"Run failback again, or use --accept-loss", quote(t.report.Losses)),
 			remedy.Run("", "failback --yes"), remedy.Run(remedy.DataLost, "failback --accept-loss --yes"))
@@ -60,12 +63,13 @@ func (t *transfer) check(ctx context.Context, file *backupFile, summary *backup.
 }
 
 func (t *transfer) checkRetained(ctx context.Context, file *backupFile, summary *backup.Summary) error {
-	check := retainedCheck{primary: t.primary}
+	check := retainedCheck{primary: t.primary, since: standby.RetainedSince(summary.Header.Definitions)}
 	if !standby.HasWholeQueues(summary.Header.Definitions) {
 		check.copied = t.primary.recoveryPoint
 	}
-	losses, err := check.run(ctx, file)
-	t.addLosses(losses)
+	err := check.run(ctx, file)
+	t.addLosses(check.lost)
+	t.report.Warnings = append(t.report.Warnings, check.brought...)
 	return err
 }
 

@@ -21,9 +21,12 @@ type PositionsAtFunc func(ctx context.Context, group uint64, copied lineage.Poin
 const compareTimeout = 15 * time.Second
 
 // ExcuseEmptyGroups lets LimitIfDiverged do without a group that is empty and does not respond, or was removed. If the meta group has gone
-// back in time, a group can look empty although it is not, so nothing is excused.
+// back in time, a group can look empty although it is not, so nothing is excused. Another group may then hold the retained messages.
 func (c *Copied) ExcuseEmptyGroups(meta Meta, empty func(group uint64) bool) {
 	_, contained := meta.Lineage(c.history[0])
+	if !contained {
+		c.retained.Index = 0
+	}
 	c.dispensable = make(map[uint64]bool)
 	for group := range c.history {
 		c.dispensable[group] = contained && empty(group)

@@ -277,3 +277,14 @@ func FuzzPositions(f *testing.F) {
 		}
 	})
 }
+
+// The cluster may since have chosen another group for its retained messages, in whose log the index means nothing.
+func TestTheRetainedIndexIsDistrustedIfTheMetaGroupHasGoneBack(t *testing.T) {
+	for last, want := range map[uint64]uint64{5: 4, 3: 0} {
+		c := Copied{history: map[uint64]lineage.Point{0: {Index: 5}}, retained: retainedCopy{Index: 4}}
+		c.ExcuseEmptyGroups(&world{last: map[uint64]uint64{0: last}}, func(uint64) bool { return false })
+		if index, _ := c.Retained(); index != want {
+			t.Errorf("the meta group's log ends at %d: got the index %d, want %d", last, index, want)
+		}
+	}
+}
