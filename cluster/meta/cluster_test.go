@@ -42,6 +42,8 @@ type simCluster struct {
 	latency  time.Duration   // maximum delay of a request, a response or a bootstrap state write
 	lazy     atomic.Bool     // pauses simulateMoves
 	unaware  atomic.Bool     // if set, gossip reports every node as alive
+
+	refusesTransfer func(to raft.ServerID) bool // may be set before the nodes start
 }
 
 type simNode struct {
@@ -237,6 +239,9 @@ func (n *simNode) start() {
 		cfg.Stores = Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk.snapshots}
 	}
 	cfg.Transport, cfg.Conns, cfg.Members = n.transport, n, n.members
+	if n.c.refusesTransfer != nil {
+		cfg.Transport = refusingTransfers{n.transport, n.c.refusesTransfer}
+	}
 	m, err := New(cfg)
 	if err != nil {
 		n.c.t.Fatal(err)

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/wait"
@@ -192,6 +195,51 @@ func TestALeaderThatIsForgottenByForcePassesItsLeadershipOn(t *testing.T) {
 			must(t, other.Maintain(t.Context(), true))
 			nodes[i].endsForgotten(t)
 			nodes[i].stop()
+		})
+	}
+}
+
+// refusingTransfers fails the leadership transfers that refuses selects.
+type refusingTransfers struct {
+	*raft.InmemTransport
+	refuses func(to raft.ServerID) bool
+}
+
+func (r refusingTransfers) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	if r.refuses(id) {
+		return errors.New("the transfer was refused")
+	}
+	return r.InmemTransport.TimeoutNow(id, to, req, resp)
+}
+
+func TestAForgottenLeaderRetriesItsLeadershipTransfer(t *testing.T) {
+	for name, refuses := range map[string]func(attempt int, first bool) bool{
+		"the first attempts fail":         func(attempt int, _ bool) bool { return attempt <= 5 },
+		"the first choice always refuses": func(_ int, first bool) bool { return first },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *simCluster) {
+				var mu sync.Mutex
+				var tried []raft.ServerID
+				c.refusesTransfer = func(to raft.ServerID) bool {
+					mu.Lock()
+					defer mu.Unlock()
+					tried = append(tried, to)
+					return refuses(len(tried), to == tried[0])
+				}
+				c.simulateMoves(t)
+				c.startThreeVoters(nil)
+				time.Sleep(time.Minute)
+				leader, other := c.leader(), c.follower().running()
+				must(t, other.Forget(t.Context(), leader.cfg.Self.Name, true))
+				time.Sleep(time.Minute)
+				if voters := other.Status().Voters; len(voters) != 2 {
+					t.Fatalf("the voters are %v", voters)
+				}
+				must(t, other.Maintain(t.Context(), true))
+				leader.endsForgotten(t)
+				leader.stop()
+			})
 		})
 	}
 }

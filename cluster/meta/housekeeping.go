@@ -110,7 +110,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 		return t.standAlone(ctx)
 	}
 	if slices.Contains(v.forgotten, t.cfg.Self.ID) { // the group ignores this node's commands, and only another leader can remove it
-		return errors.Join(t.members(ctx, v), t.membership.TransferLeadership())
+		return errors.Join(t.members(ctx, v), t.resign(ctx, v))
 	}
 	t.warnOfOptIns(v)
 	return errors.Join(

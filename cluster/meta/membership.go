@@ -317,11 +317,8 @@ func (m *membership) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, erro
 // TransferLeadership transfers the leadership of the meta group to another voter, if this node is the leader.
 func (m *membership) TransferLeadership() error {
 	r, err := m.node.leads()
-	if err != nil {
-		return nil // this node is not the leader
-	}
-	if len(m.Status().Voters) < 2 {
-		return nil
+	if err != nil || len(m.Status().Voters) < 2 {
+		return nil // this node is not the leader, or is the only voter
 	}
 	// Request at most one leadership transfer per term. If a follower never answered the first, a second one would hang forever inside
 	// hashicorp/raft, which refuses all proposals while a transfer is in progress.

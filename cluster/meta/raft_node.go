@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
 	"github.com/warrenmq/warren/cluster/meta/internal/transport"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -134,14 +135,7 @@ func (rn *raftNode) leaderTerm() (*raft.Raft, uint64, error) {
 
 // cancelWhenDeposed aborts a call to the given leader, using cancel, once this node learns of another leader. It blocks until ctx ends.
 func (rn *raftNode) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc, leader string) {
-	tick := time.NewTicker(leaderPollInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, leaderPollInterval) {
 		if now := rn.Leader(); now != leader && now != "" {
 			cancel()
 		}

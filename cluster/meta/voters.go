@@ -32,6 +32,22 @@ func (t *leaderState) members(ctx context.Context, v view) error {
 	return nil
 }
 
+// resign offers the leadership to each voter until one accepts. Unlike TransferLeadership, it is safe to repeat in a term, because it
+// skips the voters that do not respond.
+func (t *leaderState) resign(ctx context.Context, v view) (err error) {
+	for _, id := range t.membership.Status().Voters {
+		if v.node(id).ID == "" || !v.alive[id] || !t.caughtUp(ctx, id) { // a forgotten node, such as this one, is not in the view
+			continue
+		}
+		to, address := raft.ServerID(id), raft.ServerAddress(id)
+		if err = t.node.calls.do(func() raft.Future { return t.raft.LeadershipTransferToServer(to, address) }); err == nil {
+			break
+		}
+		err = fmt.Errorf("transfer meta group leadership to %s: %w", id, err)
+	}
+	return err
+}
+
 // memberChange is one change of the group's configuration.
 type memberChange struct {
 	node, what string
@@ -59,7 +75,8 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 	}
 	for _, id := range slices.Concat(others, voters) {
 		if slices.Contains(v.forgotten, id) && id != t.cfg.Self.ID {
-			return t.remove(id), nil
+			remove := func() raft.Future { return t.raft.RemoveServer(raft.ServerID(id), 0, enqueueTimeout) }
+			return &memberChange{id, "remove (node was removed from the cluster)", remove}, nil
 		}
 	}
 	for _, id := range voters {
@@ -78,15 +95,12 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 	if id, found := t.retiringVoter(ctx, v, voters); found {
 		return t.demote(id, "demote to non-voter (node is being removed)"), nil
 	}
-	if !ok {
-		return nil, nil
-	}
 	for _, id := range voters {
-		if t.dead.atLeast(id, t.cfg.ReplaceAfter) {
+		if ok && t.dead.atLeast(id, t.cfg.ReplaceAfter) {
 			return t.demote(id, "demote to non-voter (node is down)"), nil
 		}
 	}
-	if v.improvesZoneSpread(voters, spare) {
+	if ok && v.improvesZoneSpread(voters, spare) {
 		return t.promote(spare), nil
 	}
 	return nil, nil
@@ -104,12 +118,6 @@ func (t *leaderState) promote(id string) *memberChange {
 
 func (t *leaderState) demote(id, what string) *memberChange {
 	return &memberChange{id, what, func() raft.Future { return t.raft.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }}
-}
-
-func (t *leaderState) remove(id string) *memberChange {
-	return &memberChange{id, "remove (node was removed from the cluster)", func() raft.Future {
-		return t.raft.RemoveServer(raft.ServerID(id), 0, enqueueTimeout)
-	}}
 }
 
 // spare picks the next voter: a live non-voter that has caught up with the leader.
