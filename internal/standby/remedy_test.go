@@ -41,3 +41,22 @@ func TestAStandbyThatHasLostDataIsBackedUpAsItIs(t *testing.T) {
 		t.Errorf("the commands are %s", got)
 	}
 }
+
+// A stopped standby stores its advice as text, which outlasts an upgrade and goes to a primary that may run another release.
+// If you reword the advice, State.Remedy must still recognize these texts.
+func TestStoredAdviceKeepsItsCommands(t *testing.T) {
+	for text, want := range map[string]string{
+		"To keep the messages of both clusters, run promote --force on the standby, and then failback on the other cluster. " +
+			"To discard the standby's data, repeat its follow command with --overwrite": "promote failback follow ",
+		"Keep using the primary, and make a new copy: repeat the standby's follow command with --overwrite. " +
+			"That discards the standby's data, so back it up first if the primary has lost messages too": "backup follow ",
+	} {
+		got := ""
+		for _, c := range Describe(pair.State{Role: pair.Standby, Progress: pair.Progress{Stopped: true, Error: "lost. " + text}}, time.Now()).Commands {
+			got += c.Args[0] + " "
+		}
+		if got != want {
+			t.Errorf("%q has the commands %q, want %q", text, got, want)
+		}
+	}
+}

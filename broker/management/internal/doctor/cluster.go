@@ -46,7 +46,7 @@ func (c *Cluster) limitToOwnView(f *Finding, p *health.Problem) {
 		f.Evidence = []string{c.Health.Caveat()}
 	case health.NoMetadataMajority, health.NoLeader:
 		f.Evidence = append(affected(p, "Its clients cannot change definitions.", "Its clients cannot use these groups: %s."), c.Health.Caveat())
-		f.Remedy = majorityRemedy
+		c.adviseForcedBoot(f)
 	}
 }
 
@@ -100,7 +100,8 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		evidence, remedy := slowness(c.Health.Node(p.Node))
 		set(Warning, evidence, remedy)
 	case health.NoMetadataMajority:
-		set(Critical, "Half or more of its voters are down or unreachable, so definitions cannot change.", majorityRemedy)
+		set(Critical, "Half or more of its voters are down or unreachable, so definitions cannot change.", "")
+		c.adviseForcedBoot(f)
 	case health.NoLeader:
 		set(Critical, "These groups cannot accept or deliver messages: "+list(p.Groups)+".",
 			"Resolve the findings about the nodes, so that a majority of each group's replicas is online. An election then takes a few seconds at most. "+

@@ -13,9 +13,9 @@ import (
 func (c *Cluster) commands(f *Finding) []remedy.Command {
 	const lost, peerLost, intended, lasts, pair = remedy.DataLost, remedy.OtherClusterLost, remedy.Intended, remedy.Lasts, health.StandbyNotFollowing + ":"
 	run, role, vhost, queue, failback := remedy.Run, c.Health.Pair.Role, cmp.Or(f.VHost, "VHOST"), cmp.Or(f.Queue, "NAME"), remedy.Run("", "failback --yes")
-	boot, recovery, suspend := run(lost, "force_standalone_khepri_boot"), run(lost, "recover_queues --force"), run(intended, "suspend_max_lag")
+	recovery, suspend := run(lost, "recover_queues --force"), run(intended, "suspend_max_lag")
 	table := map[string][]remedy.Command{ // by kind, kind:cause or :cause
-		health.NodeDown: {run(lost, "remove_node -- %s", f.Node)}, health.NoMetadataMajority: {boot}, health.NoLeader: {boot, recovery},
+		health.NodeDown: {run(lost, "remove_node -- %s", f.Node)}, health.NoLeader: {recovery},
 		health.DirectoryMissing: {recovery, run(lost, "forget_cluster_node --replaced --force -- %s", f.Node)},
 		health.NodeNotServing: {run(lasts, "revive").On(f.Node), run("", "resume_listeners").On(f.Node),
 			run("", "remove_node -- %s", f.Node), run(intended, "remove_node --cancel -- %s", f.Node)},
@@ -46,4 +46,28 @@ func (c *Cluster) commands(f *Finding) []remedy.Command {
 	return append(first, slices.DeleteFunc(slices.Concat(f.Commands, table[f.Kind], table[f.Kind+":"+f.Cause], table[":"+f.Cause]), func(command remedy.Command) bool {
 		return !strings.Contains(f.Remedy, " "+command.Args[0]) || (command.If == peerLost && command.OtherCluster) // a lost cluster runs nothing
 	})...)
+}
+
+// adviseForcedBoot names the survivor with the longest meta group log, and among equals the one with the most replicas. The log comes
+// first, because a forced boot lists the replicas that its node lacks, but not the definitions.
+func (c *Cluster) adviseForcedBoot(f *Finding) {
+	replicas := make(map[string]uint64)
+	for _, g := range c.Health.Groups {
+		for _, r := range g.Replicas {
+			if !r.Replaced && !r.Corrupt {
+				replicas[r.Node]++
+			}
+		}
+	}
+	best, most := "", []uint64{1} // a node that has not joined has no log
+	for _, n := range c.Health.Nodes {
+		lost := slices.ContainsFunc(c.Health.Meta.Replicas, func(r health.Replica) bool { return r.Node == n.Name && r.Corrupt })
+		if has := []uint64{cmp.Or(n.Report, new(health.Report)).MetaIndex, replicas[n.Name]}; !lost && slices.Compare(has, most) > 0 {
+			best, most = n.Name, has
+		}
+	}
+	f.Remedy, f.Commands = majorityRemedy, []remedy.Command{remedy.Run(remedy.DataLost, "force_standalone_khepri_boot").On(best)}
+	if best != "" {
+		f.Remedy += " Start every survivor first. Of the nodes that respond now, choose " + best + "."
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -137,5 +138,53 @@ func TestTheStandbyIsBackedUpBeforeItsLastCopyIsGivenUp(t *testing.T) {
 	f := Diagnose(&Facts{Cluster: Cluster{Health: c}, OnlyHealth: true}).Findings[0]
 	if got := fmt.Sprint(f.Commands); !strings.HasPrefix(got, "[{[backup FILE]  true data_lost} {[give_up_messages --force") {
 		t.Errorf("the commands are %s", got)
+	}
+}
+
+func TestAForcedBootIsAdvisedOnTheBestSurvivor(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		logs            [3]uint64 // of the nodes a, b and c
+		corrupt, cutOff string
+		want            string
+	}{
+		{"the longest log", [3]uint64{9, 8, 8}, "", "", "a"},
+		{"the most replicas", [3]uint64{9, 9, 9}, "", "", "b"},
+		{"a corrupt meta group replica", [3]uint64{8, 9, 7}, "b", "", "a"},
+		{"a node that is cut off", [3]uint64{0, 0, 7}, "", "c", "c"},
+		{"no node has joined", [3]uint64{}, "", "", ""},
+	} {
+		h := health.Cluster{CutOff: c.cutOff, Problems: []health.Problem{{Kind: health.NoMetadataMajority}}, Nodes: []health.Node{{}}}
+		if c.cutOff != "" {
+			h.Problems = append(h.Problems, health.Problem{Kind: health.NoLeader})
+		}
+		for i, name := range []string{"a", "b", "c"} {
+			h.Nodes = append(h.Nodes, health.Node{NodeFacts: health.NodeFacts{Name: name, Report: &health.Report{MetaIndex: c.logs[i]}}})
+			h.Meta.Replicas = append(h.Meta.Replicas, health.Replica{ReplicaFacts: health.ReplicaFacts{Node: name, Corrupt: name == c.corrupt}})
+		}
+		for _, r := range []health.ReplicaFacts{{Node: "a", Replaced: true}, {Node: "a", Corrupt: true}, {Node: "b"}} {
+			h.Groups = append(h.Groups, health.Group{Replicas: []health.Replica{{ReplicaFacts: r}}})
+		}
+		for _, f := range Diagnose(&Facts{Cluster: Cluster{Health: h}, OnlyHealth: true}).Findings {
+			want := "[{[force_standalone_khepri_boot] " + c.want + " false data_lost}]"
+			if fmt.Sprint(f.Commands) != want || strings.Contains(f.Remedy, "choose "+c.want) != (c.want != "") {
+				t.Errorf("%s: %s has %v and %q, want %s", c.name, f.Kind, f.Commands, f.Remedy, want)
+			}
+		}
+	}
+}
+
+// Cluster.commands drops a command whose name is not in the remedy, so rewording a remedy can change this list.
+func TestNoRemedyLosesACommand(t *testing.T) {
+	var got []string
+	for _, f := range advisingFindings() {
+		for _, c := range f.Commands {
+			got = append(got, f.Kind+":"+f.Cause+" "+strings.Join(c.Args, " "))
+		}
+	}
+	got = slices.Compact(slices.Sorted(slices.Values(got)))
+	want, err := os.ReadFile("testdata/commands.txt")
+	if text := strings.Join(got, "\n") + "\n"; text != string(want) {
+		t.Errorf("the commands differ from testdata/commands.txt (%v):\n%s", err, text)
 	}
 }
