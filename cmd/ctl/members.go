@@ -215,7 +215,7 @@ func reinitialize(c *call, path string, order control.ResetRequest) error {
 	var needless string
 	switch err := c.node.Post(c.ctx, path, order, &needless); {
 	case err != nil:
-		return reinitializeError(c, err)
+		return remedy.With(reinitializeError(c, err), remedy.Of(err)...)
 	case needless != "":
 		return c.out.message(needless)
 	case c.dryRun:

@@ -239,16 +239,21 @@ func (s *Server) end(w http.ResponseWriter) {
 
 // respond writes the result of an admin command.
 func respond(w http.ResponseWriter, err error) {
+	status := http.StatusInternalServerError
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
+		return
 	case errors.Is(err, meta.ErrNotAlone):
-		http.Error(w, err.Error(), http.StatusConflict)
+		status = http.StatusConflict
 	case errors.Is(err, reset.ErrServing):
-		http.Error(w, err.Error(), http.StatusPreconditionRequired)
+		status = http.StatusPreconditionRequired
 	case errors.Is(err, reset.ErrNotEmpty), errors.Is(err, reset.ErrNotAlone):
-		http.Error(w, err.Error(), http.StatusPreconditionFailed)
-	default:
-		http.Error(w, err.Error(), http.StatusInternalServerError)
+		status = http.StatusPreconditionFailed
 	}
+	body := []byte(err.Error())
+	if commands := remedy.Of(err); commands != nil {
+		body, _ = json.Marshal(map[string]any{"reason": err.Error(), "commands": commands}) // cannot fail for strings
+	}
+	http.Error(w, string(body), status)
 }

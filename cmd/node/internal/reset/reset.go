@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/retained"
 	"github.com/warrenmq/warren/internal/dryrun"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // Errors for refusing a reset or join command.
@@ -29,6 +30,8 @@ var (
 	ErrNotAlone = errors.New("the node is already a member of a cluster")
 	ErrBusy     = errors.New("the node is starting, being reset, or joining a cluster")
 )
+
+var stopApp, reset, forceReset = remedy.Run(remedy.Intended, "stop_app"), remedy.Run(remedy.Intended, "reset"), remedy.Run(remedy.Intended, "force_reset")
 
 // Config holds the dependencies of a Resetter.
 type Config struct {
@@ -74,7 +77,7 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // a node cut off from the majority cannot complete stop_app, so a forced reset skips that prerequisite
 	switch seeded := len(r.cfg.Seeds) > 0; {
 	case !cutOff && !r.cfg.Ineligible.Is(nodestate.Maintenance):
-		return "", ErrServing
+		return "", r.advise(ErrServing, stopApp)
 	case !cutOff && !r.cfg.Serving():
 		return "", ErrBusy
 	case r.alone() && force:
@@ -82,10 +85,11 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 	case r.alone():
 		has, err := r.UserData(ctx)
 		if err != nil {
-			return "", err
+			return "", r.advise(err, forceReset)
 		}
 		if has != "" {
-			return "", fmt.Errorf("%w: it has %s that exist on no other node. To delete them and all messages, use force_reset", ErrNotEmpty, has)
+			return "", r.advise(fmt.Errorf("%w: it has %s that exist on no other node. "+
+				"To delete them and all messages, use force_reset", ErrNotEmpty, has), forceReset)
 		}
 		return "", r.accept(ctx, datadir.Plan{Alone: true}, true)
 	case seeded && !force && r.knownEmpty(ctx):
@@ -95,21 +99,27 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 		return "", nil
 	default:
 		if err := r.cfg.AwaitSettled(ctx); err != nil && !force { // after leaving, the node can no longer commit them
-			return "", fmt.Errorf("nothing was deleted: %w. Try again later, or use force_reset to have their messages delivered again", err)
+			return "", r.advise(fmt.Errorf("nothing was deleted: %w. "+
+				"Try again later, or use force_reset to have their messages delivered again", err), forceReset)
 		}
 		err := r.cfg.Meta.Leave(ctx)
 		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrCannotLeave) || errors.Is(err, meta.ErrUnavailable)) {
 			r.cfg.Logger.Error("node reset without leaving its cluster; data stored only on this node is lost. Run forget_cluster_node on another node. "+
 				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them", "reason", err)
-		} else if errors.Is(err, meta.ErrLeaveUnconfirmed) {
-			return "", fmt.Errorf("the reset is incomplete: nothing was deleted, and no queue depends on this node. "+
+		} else if errors.Is(err, meta.ErrLeaveUnconfirmed) { // no command for the forced boot, because only doctor can name its node
+			return "", r.advise(fmt.Errorf("the reset is incomplete: nothing was deleted, and no queue depends on this node. "+
 				"Repeat the reset. If the node does not start, empty the data directory, whose replicas have all moved to other nodes. "+
-				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them. Cause: %w", err)
+				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them. Cause: %w", err), reset)
 		} else if err != nil {
 			return "", fmt.Errorf("the node could not leave its cluster, and nothing was deleted: %w", err)
 		}
 		return "", r.accept(ctx, datadir.Plan{Alone: !seeded}, false)
 	}
+}
+
+// advise attaches a command for this node to err.
+func (r *Resetter) advise(err error, c remedy.Command) error {
+	return remedy.With(err, c.On(r.cfg.Name))
 }
 
 // accept schedules a command that has passed its checks, unless it is a dry run.
@@ -124,7 +134,7 @@ func (r *Resetter) accept(ctx context.Context, then datadir.Plan, ifEmpty bool) 
 // gives the reason.
 func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, err error) {
 	if !r.cfg.Ineligible.Is(nodestate.Maintenance) {
-		return "", ErrServing
+		return "", r.advise(ErrServing, stopApp)
 	}
 	found, err := r.cfg.Members.Probe(ctx, other[strings.LastIndexByte(other, '@')+1:])
 	own := err == nil && found.ClusterID == r.cfg.Meta.ClusterID()
@@ -136,7 +146,7 @@ func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, er
 	case own:
 		return "The node is already a member of this cluster", nil
 	case !r.alone():
-		return "", fmt.Errorf("%w that does not include %s; run reset to leave that cluster first", ErrNotAlone, other)
+		return "", r.advise(fmt.Errorf("%w that does not include %s; run reset to leave that cluster first", ErrNotAlone, other), reset)
 	case err == nil:
 		err = r.checkJoinable(ctx, found)
 	}
@@ -145,10 +155,10 @@ func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, er
 	}
 	has, err := r.UserData(ctx)
 	if err != nil {
-		return "", err
+		return "", r.advise(err, forceReset)
 	}
 	if has != "" {
-		return "", fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", ErrNotEmpty, has)
+		return "", r.advise(fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", ErrNotEmpty, has), forceReset)
 	}
 	return "", r.accept(ctx, datadir.Plan{Cluster: found.ClusterID, Through: datadir.Seed{Address: found.Seed, Node: found.Name}}, true)
 }
