@@ -21,7 +21,7 @@ func TestCommandsThatDiscardListTheQueuesAndTheirOtherCopies(t *testing.T) {
 		solo      = "'solo' in vhost 'v' (messages: 7)"
 		shared    = "'shared' in vhost '/' (messages: unknown)"
 		all       = local + ", 'remote' in vhost '/' (messages: 3), " + solo + ", " + shared + ", 'elsewhere' in vhost '/' (messages: 0)"
-		onPrimary = ". Other copies: the primary, only for the messages that it has received and not lost."
+		onPrimary = ". Other copies: none verified; the primary may lack any of these messages."
 	)
 	for _, c := range []struct {
 		args, status string
@@ -30,7 +30,7 @@ func TestCommandsThatDiscardListTheQueuesAndTheirOtherCopies(t *testing.T) {
 		{"reset", "", []string{local + ". Other copies: none running."}},
 		{"force_reset", "", []string{shared + ". Other copies: n2 running.", local + ", " + solo + ". Other copies: none running."}},
 		{"follow https://u:p@a --overwrite -y", fencedJSON, []string{all + onPrimary}},
-		{"promote --force", followingJSON, []string{all + ". Other copies: the other cluster, from which failback brings them."}},
+		{"promote --force", followingJSON, []string{all + ". Other copies: none verified; failback can bring those that the other cluster has."}},
 	} {
 		for _, mode := range []string{"", " --dry-run"} {
 			answers := map[string]string{

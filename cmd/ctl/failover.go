@@ -140,7 +140,9 @@ func promote(c *call, force, allowIncomplete bool) error {
 		return outcomeFailure(exitUnavailable, "Only a standby or a fenced cluster can be promoted. "+describeRole(before), &before)
 	}
 	discard.List(c.ctx, c.node.Client, c.out.warn, "the promotion leaves out the messages that this cluster has not received", false,
-		func(discard.Queue) string { return "the other cluster, from which failback brings them" })
+		func(discard.Queue) string {
+			return "none verified; failback can bring those that the other cluster has"
+		})
 	if !force && before.Role != roleStandby {
 		return remedy.With(outcomeFailure(exitUsage, "Nothing was changed. Pass --force only if the other cluster is lost.", &before), forced)
 	}

@@ -158,9 +158,8 @@ func follow(c *call, o *followOptions, urls string) error {
 	}
 	if o.Overwrite {
 		const question = "Replace all definitions, users and messages of this cluster with those of %s?"
-		const copies = "the primary, only for the messages that it has received and not lost"
 		c.out.warn("--overwrite deletes this cluster's definitions, users and messages, and copies the primary's (role: " + s.Role + ")")
-		discard.List(c.ctx, c.node.Client, c.out.warn, "--overwrite deletes all messages", true, func(discard.Queue) string { return copies })
+		discard.List(c.ctx, c.node.Client, c.out.warn, "--overwrite deletes all messages", true, func(discard.Queue) string { return discard.OnPrimary })
 		if s.NeverServed {
 			c.out.warn("this deletes the last copy of any messages that the primary has lost; use failback instead, which checks that")
 		} else if s.Role == roleFenced {

@@ -90,7 +90,7 @@ func restoreBackup(c *call, file io.ReadSeeker, size int64, opts restore.Options
 	opts.Progress = progress.show
 	opts.Warn = func(text string) { progress.clear(); c.out.warn(text) }
 	opts.Deleting = func(vhost, name string, messages *uint64) {
-		opts.Warn(discard.Describe("--overwrite deletes the current messages", "only backups", discard.Queue{Name: name, VHost: vhost, Messages: messages}))
+		opts.Warn(discard.Describe("--overwrite deletes the current messages", "none verified", discard.Queue{Name: name, VHost: vhost, Messages: messages}))
 	}
 	result, err := restore.Run(c.ctx, c.node.Client, file, opts)
 	progress.clear()

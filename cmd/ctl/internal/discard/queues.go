@@ -60,11 +60,14 @@ func List(ctx context.Context, c *control.Client, warn func(string), action stri
 	}
 }
 
+// OnPrimary describes the other copies of the messages that follow discards. The command does not compare the two clusters.
+const OnPrimary = "none verified; the primary may lack any of these messages"
+
 // Held selects, for List, the queues whose copies a standby holds since a forced recovery on its primary.
 func Held(s standby.Status) func(Queue) string {
 	return func(q Queue) string {
 		if slices.Contains(s.QueuesBehind, standby.QueueBehind{VHost: q.VHost, Name: q.Name, Cause: "held"}) {
-			return "the primary, only for the messages that it has not lost"
+			return OnPrimary
 		}
 		return ""
 	}
