@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/sandbox"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/remedy"
 )
@@ -61,9 +63,8 @@ func (s *nodeAPI) adminCommand(o AdminCommand, valued bool) api.Handler {
 			return api.Unavailable(err)
 		case refusal != "":
 			return api.BadRequest(refusal)
-		default:
-			return api.Done(w, false)
 		}
+		return api.Done(w, false)
 	}
 }
 
@@ -92,11 +93,7 @@ func (s *nodeAPI) status(w http.ResponseWriter, _ *http.Request, _ api.Params) e
 }
 
 // maintainNode drains or revives the node named in the URL path. Any node can serve the request.
-func (s *nodeAPI) maintainNode(drained bool) api.Handler {
-	what := "node.revive"
-	if drained {
-		what = "node.drain"
-	}
+func (s *nodeAPI) maintainNode(what string, drained bool) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		if err := s.checkNode(p); err != nil {
 			return err
@@ -118,15 +115,23 @@ var (
 	ErrNeeded      = errors.New("restart it, wait until it is ready, and retire it with remove_node, which loses nothing")
 )
 
+// forgetting returns a handler that calls forget, or lists in a dry run what the removal may discard.
+func (s *nodeAPI) forgetting(forget api.Handler, replaced bool, unchecked string) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		if err := s.checkNode(p); err != nil {
+			return err
+		} else if !dryrun.Active(r.Context()) {
+			return forget(w, r, p)
+		}
+		dryrun.Unchecked(r.Context(), unchecked)
+		groups, home := s.removals.queueGroups, func(q *topology.Queue) string { return s.removals.queues.placeOf(q).Leader }
+		return sandbox.ReplyLosses(w, s.removals.defs, home, groups.assess(groups.clusterViews(r.Context())).Groups, p["node"], replaced)
+	}
+}
+
 // forgetNode removes a stopped node from the cluster. It responds when the node's replicas have been re-created on other nodes, because
 // callers take the response as permission to stop the next node.
 func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if err := s.checkNode(p); err != nil {
-		return err
-	}
-	if dryrun.Active(r.Context()) {
-		return api.EndDryRun(w, r, "whether the node is stopped, and whether a queue group needs it")
-	}
 	force := r.URL.Query().Get("force") == "true"
 	s.audit.Record(r, "node.forget", "node", p["node"], "force", force)
 	err := s.nodes.ForgetNode(r.Context(), p["node"], force)
@@ -140,15 +145,13 @@ func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Param
 		return api.NewError(http.StatusConflict, "conflict", err.Error())
 	case errors.Is(err, ErrNeeded):
 		return remedy.With(api.NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error()), remedy.Run("", "remove_node -- %s", p["node"]))
-	default:
-		return api.Unavailable(err)
 	}
+	return api.Unavailable(err)
 }
 
 // checkNode returns api.ErrMissing if the path names an unknown node.
 func (s *nodeAPI) checkNode(p api.Params) error {
-	node, named := p["node"]
-	if named && !slices.Contains(s.nodes.Names(), node) {
+	if node, named := p["node"]; named && !slices.Contains(s.nodes.Names(), node) {
 		return api.ErrMissing
 	}
 	return nil

@@ -299,3 +299,26 @@ func TestDryRunFailsIfItsSandboxLacksADependency(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDryRunOfForgettingANodeNamesWhatItDiscards(t *testing.T) {
+	w := newWorld(t)
+	const path = "DELETE /api/warren/dry-run/warren/nodes/"
+	w.steps([]step{{path + "n1?force=true", 204, ""}, {path + "n1/replaced?force=true", 204, ""}, {path + "n3/replaced", 404, objectNotFound}})
+	for _, q := range []topology.Queue{{Name: "solo", Durable: true, Group: 1}, {Name: "here", Durable: true, Group: 2}, {Name: "fleeting", Home: "n2"}} {
+		q.VHost = "/"
+		if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n2"}}, {ID: 2, Replicas: []string{"n1"}}}
+	w.sight = LocalView{Node: "n1", Groups: []GroupMember{{Group: 2, Leading: true}}}
+	const solo = `"--force gives up a replica on n2 that may have the only copy of messages in queue group 1. ` +
+		`Queues: 'solo' in vhost '/'. Other running replicas: none."]}`
+	w.steps([]step{
+		{path + "n2?force=true", 200, solo},
+		{path + "n2/replaced?force=true", 200, `{"losses":[` + solo},
+		{path + "n1?force=true", 200, "group 2. Queues: 'here' in vhost '/'."},
+		{path + "n2?force=true", 200, "Queues: 'fleeting' in vhost '/'. Other copies: none."},
+		{path + "n1/replaced?force=true", 204, ""}, // the node keeps its current data directory
+	})
+}

@@ -118,8 +118,6 @@ func (s *nodeRemovalAPI) routes() []api.Route {
 		{Match: "GET" + path, Tag: api.Administrator, Cost: api.Total, Unreserved: true, Handler: s.get, Response: nodeRemovalJSON{}},
 		{Match: "PUT" + path, Tag: api.Administrator, Cost: api.Total, DryRun: api.AccessOnly, Handler: s.start, Query: "delete_non_durable", Response: nodeRemovalJSON{}},
 		{Match: "DELETE" + path, Tag: api.Administrator, DryRun: api.AccessOnly, Handler: s.cancel},
-		// An older node would ignore a new parameter of DELETE /api/warren/nodes/{node}, and remove the node itself.
-		{Match: "DELETE /api/warren/nodes/{node}/replaced", Tag: api.Administrator, DryRun: api.AccessOnly, Handler: s.forgetDirectories, Query: "force", Response: forgottenJSON{}},
 	}
 }
 
@@ -170,7 +168,7 @@ type forgottenJSON struct {
 // forgetDirectories removes a node's replaced data directories from the cluster.
 func (s *nodeRemovalAPI) forgetDirectories(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	node, force := p["node"], r.URL.Query().Get("force") == "true"
-	if s.forgetReplaced == nil || !slices.Contains(s.nodes.Names(), node) {
+	if s.forgetReplaced == nil {
 		return api.ErrMissing
 	}
 	s.audit.Record(r, "node.forget.replaced", "node", node, "force", force)
@@ -231,9 +229,8 @@ func (s *nodeRemovalAPI) report(ctx context.Context, node string) (nodeRemovalJS
 	if p.Obstacle != nil {
 		j.Obstacle = p.Obstacle.Error()
 	}
-	var behind []uint64
-	behind, j.CriticalNodes = s.replication(ctx, others)
-	j.PendingGroups = append([]uint64{}, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.Rebuilding, behind))))...)
+	j.PendingGroups, j.CriticalNodes = s.replication(ctx, others)
+	j.PendingGroups = append([]uint64{}, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.Rebuilding, j.PendingGroups))))...)
 	j.NonDurable = nonDurableJSON{Messages: new(uint64), Largest: []nonDurableQueueJSON{}}
 	if j.Running { // the non-durable queues of a dead node are lost already
 		s.countNonDurable(ctx, p.ServerID, &j.NonDurable)

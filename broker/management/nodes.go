@@ -32,6 +32,8 @@ type nodeAPI struct {
 }
 
 func (s *nodeAPI) routes() []api.Route {
+	forget := s.forgetting(s.forgetNode, false, "whether the node is stopped, and whether a queue group needs it")
+	earlier := s.forgetting(s.removals.forgetDirectories, true, "whether a queue group needs an earlier data directory of the node")
 	return []api.Route{
 		{Match: "GET /api/nodes", Tag: api.Monitoring, Handler: s.listNodes, Query: api.Listing + api.Sampling, Response: []Node{}},
 		{Match: "GET /api/nodes/{node}", Tag: api.Monitoring, Handler: s.getNode, Query: "columns " + api.Sampling, Response: Node{}},
@@ -45,9 +47,11 @@ func (s *nodeAPI) routes() []api.Route {
 		},
 		{Match: "GET /api/config/effective", Tag: api.Administrator, Handler: s.environment, Response: "", Media: "text/plain"},
 		{Match: "GET /api/warren/nodes/{node}/log", Tag: api.Administrator, Handler: s.nodeLog, Query: "after lines", Response: logJSON{}},
-		{Match: "PUT /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.maintainNode(true)},
-		{Match: "DELETE /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.maintainNode(false)},
-		{Match: "DELETE /api/warren/nodes/{node}", Tag: api.Administrator, Cost: api.Total, DryRun: api.Sandboxed, Handler: s.forgetNode, Query: "force wait"},
+		{Match: "PUT /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.maintainNode("node.drain", true)},
+		{Match: "DELETE /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.maintainNode("node.revive", false)},
+		{Match: "DELETE /api/warren/nodes/{node}", Tag: api.Administrator, Cost: api.Total, DryRun: api.Sandboxed, Handler: forget, Query: "force wait"},
+		// An older node would ignore a new parameter of DELETE /api/warren/nodes/{node}, and remove the node itself.
+		{Match: "DELETE /api/warren/nodes/{node}/replaced", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: earlier, Query: "force", Response: forgottenJSON{}},
 		{Match: "DELETE /api/reset /api/reset/{node}", Tag: api.Administrator, DryRun: api.Sandboxed, Handler: s.resetStatistics},
 		{Match: "GET /api/warren/status", Tag: api.Administrator, Handler: s.status, Response: map[string]any{}},
 		{

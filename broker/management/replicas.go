@@ -106,10 +106,7 @@ func (r *Replica) row() replicaJSON {
 	if r.Err != nil {
 		return replicaJSON{r.Node, "noproc", "", "", "", "", "", "", "", ""}
 	}
-	membership := "voter"
-	if !r.Voter {
-		membership = "promotable"
-	}
+	membership := map[bool]string{true: "voter", false: "promotable"}[r.Voter]
 	return replicaJSON{r.Node, r.State, membership, r.Last, r.Last, r.Applied, r.Committed, r.Snapshot, r.Term, r.Version}
 }
 

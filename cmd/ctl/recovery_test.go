@@ -89,6 +89,11 @@ func TestForgettingANodeNamesItsLastCopies(t *testing.T) {
 			t.Errorf("%s: exit code %d, %q, want %q", args, r.code, r.err, want)
 		}
 	}
+	answers["GET /api/queues"] = `[{"vhost":"/","name":"fleeting","node":"n2"},{"vhost":"/","name":"elsewhere","node":"n1"}]`
+	r := run(t, (&fake{answers: answers}).serve(t), "forget_cluster_node", "n2", "--force", "--dry-run")
+	if !strings.Contains(r.err, "non-durable queues. Queues: 'fleeting' in vhost '/'. Other copies: none.") {
+		t.Errorf("with a non-durable queue: %q", r.err)
+	}
 	if r := run(t, new(fake).serve(t), "forget_cluster_node", "n2", "--replaced", "--force"); r.code != 0 || !strings.Contains(r.err, "cannot list the messages") {
 		t.Errorf("without the lists: exit code %d, %q", r.code, r.err)
 	}

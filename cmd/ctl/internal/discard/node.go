@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 type replica struct {
@@ -17,36 +16,33 @@ type replica struct {
 	MissingSegments       uint64 `json:"missing_segments"`
 }
 
-// Node describes each queue group of which a node may hold the last copy of some messages. With replaced, only its earlier data
-// directories count. A failed query is also described instead of returned, because it must not prevent the removal.
-func Node(ctx context.Context, c *control.Client, node string, replaced bool) (warnings []string) {
-	var groups []struct {
+// Node returns health.RemovalLosses, from lists that every release serves. A failed query is described instead of returned, because it
+// must not prevent the removal.
+func Node(ctx context.Context, c *control.Client, node string, replaced bool) []string {
+	var listed []struct {
 		ID       uint64
 		Replicas []replica
 	}
-	var queues []Queue
-	if err := cmp.Or(c.Get(ctx, control.Path("warren", "groups"), &groups), c.Get(ctx, control.Path("queues")+"?columns=name,vhost,group&disable_stats=true", &queues)); err != nil {
+	var queues []health.PlacedQueue
+	const queuesPath = "/api/queues?columns=name,vhost,node,group&disable_stats=true"
+	if err := cmp.Or(c.Get(ctx, control.Path("warren", "groups"), &listed), c.Get(ctx, queuesPath, &queues)); err != nil {
 		return []string{fmt.Sprintf("cannot list the messages that only node %s may have: %v", node, err)}
 	}
-	for _, g := range groups {
-		goes := func(r replica) bool { return management.MatchesNodeName(r.Node, node) && !(replaced && r.Alive) }
-		var intact, names []string
-		complete := false
-		for _, r := range g.Replicas {
-			if !goes(r) && r.Alive && r.Voter && !r.Damaged {
-				intact, complete = append(intact, r.Node), complete || r.MissingSegments == 0
-			}
+	for i, q := range queues {
+		if management.MatchesNodeName(q.Node, node) {
+			queues[i].Node = node
 		}
-		if !slices.ContainsFunc(g.Replicas, goes) || (complete && len(intact) > len(g.Replicas)/2) {
-			continue
-		}
-		for _, q := range queues {
-			if q.Group == g.ID {
-				names = append(names, fmt.Sprintf("'%s' in vhost '%s'", q.Name, q.VHost))
-			}
-		}
-		warnings = append(warnings, fmt.Sprintf("--force gives up a replica on %s that may have the only copy of messages in queue group %d. "+
-			"Queues: %s. Other running replicas: %s.", node, g.ID, cmp.Or(strings.Join(names, ", "), "none listed"), cmp.Or(strings.Join(intact, ", "), "none")))
 	}
-	return warnings
+	groups := make([]health.Group, len(listed))
+	for i, g := range listed {
+		groups[i].ID = g.ID
+		for _, r := range g.Replicas {
+			if management.MatchesNodeName(r.Node, node) {
+				r.Node = node
+			}
+			facts := health.ReplicaFacts{Node: r.Node, Reported: r.Alive, Voter: r.Voter, Corrupt: r.Damaged, MissingSegments: r.MissingSegments}
+			groups[i].Replicas = append(groups[i].Replicas, health.Replica{ReplicaFacts: facts})
+		}
+	}
+	return health.RemovalLosses(groups, queues, node, replaced)
 }
