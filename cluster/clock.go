@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -45,15 +46,11 @@ func (c *Clock) Run(ctx context.Context, members func() int, stored *log.Log) er
 		c.logger.Warn("starting without a majority of clocks that agree; check time synchronization on all nodes", "cluster_time", c.Now())
 	case <-ctx.Done():
 	}
-	for {
-		select {
-		case <-tick.Next(clockCheckInterval):
-			c.SetMembers(members())
-			c.logSkew()
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.On(ctx, tick.Next(clockCheckInterval)) {
+		c.SetMembers(members())
+		c.logSkew()
 	}
+	return nil
 }
 
 // lastStoredTime returns the time of the newest command in the log, or the zero time.

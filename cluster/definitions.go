@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // metadataTimeout is the time limit for background operations, which have no waiting client.
@@ -76,7 +77,7 @@ type Definitions struct {
 func NewDefinitions(cfg DefinitionsConfig) *Definitions {
 	d := &Definitions{
 		cfg:      cfg,
-		logger:   orDefault(cfg.Logger),
+		logger:   cmp.Or(cfg.Logger, slog.Default()),
 		queues:   make(map[uint64]int),
 		groups:   make(map[queue.ID]uint64),
 		here:     make(map[queue.ID]struct{}),
@@ -436,12 +437,7 @@ func (d *Definitions) hasLeader(g meta.GroupInfo) bool {
 
 // lacksMajority reports whether at least half of a group's replicas are on nodes that are down.
 func (d *Definitions) lacksMajority(g meta.GroupInfo) bool {
-	down := 0
-	for _, id := range g.Replicas {
-		if !d.cfg.Alive(id) {
-			down++
-		}
-	}
+	down := xslices.Count(g.Replicas, func(id string) bool { return !d.cfg.Alive(id) })
 	return down > 0 && 2*down >= len(g.Replicas)
 }
 

@@ -11,7 +11,6 @@ package cluster
 
 import (
 	"context"
-	"log/slog"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
@@ -79,11 +78,4 @@ func Moving(m Meta, id queue.ID) (yes bool) {
 // here reports whether q is a transient queue hosted by the given process.
 func here(q *topology.Queue, self leader.EdgeID) bool {
 	return q.Group == 0 && q.Home == self.Node && q.HomeEpoch == self.Epoch
-}
-
-func orDefault(l *slog.Logger) *slog.Logger {
-	if l == nil {
-		return slog.Default()
-	}
-	return l
 }

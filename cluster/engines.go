@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Engines tracks the engines that are running on this node. It implements edge.Local.
@@ -170,10 +171,7 @@ func (e *Engines) Changed(changes []topology.Change) {
 func (e *Engines) add(group, term uint64, engine *leader.Engine, rec *reconciler) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.running == nil {
-		e.running = make(map[uint64]running)
-	}
-	e.running[group] = running{engine, term, rec}
+	xmaps.Put(&e.running, group, running{engine, term, rec})
 }
 
 func (e *Engines) remove(group uint64, engine *leader.Engine) {

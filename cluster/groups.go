@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -56,7 +57,7 @@ type Groups struct {
 // NewGroups returns a Groups, which does nothing until Run.
 func NewGroups(self string, m GroupsMeta, host *group.Host, logger *slog.Logger) *Groups {
 	return &Groups{
-		self: self, meta: m, host: host, logger: orDefault(logger),
+		self: self, meta: m, host: host, logger: cmp.Or(logger, slog.Default()),
 		wake: make(chan struct{}, 1), failed: make(map[uint64]string),
 		without: make(map[uint64]bool), origins: make(map[uint64]uint64),
 	}
@@ -149,9 +150,7 @@ func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 
 // current reports whether the node has joined, and has passed a read barrier.
 func (g *Groups) current(ctx context.Context) bool {
-	select {
-	case <-g.meta.Ready():
-	default:
+	if !wait.Closed(g.meta.Ready()) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)

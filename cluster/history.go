@@ -127,9 +127,7 @@ func (d *Definitions) readReady(ctx context.Context, history queue.ID, n int) ([
 		return nil, err
 	}
 	defer s.Release(leader.Requeue) // requeues the unsettled messages
-	select {
-	case <-r.done:
-	case <-ctx.Done():
+	if !wait.On(ctx, r.done) {
 		return nil, ctx.Err()
 	}
 	s.Settle(leader.Unseen, r.ranges)

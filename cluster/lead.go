@@ -84,10 +84,7 @@ func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) 
 func settled(ctx context.Context, log leader.Log) {
 	done := make(chan struct{})
 	log.Propose(queue.EncodeCommands(), func([]queue.Result, error) { close(done) })
-	select {
-	case <-done:
-	case <-ctx.Done():
-	}
+	wait.On(ctx, done)
 }
 
 func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.Log) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Peer is another node's process, as reported by cluster membership.
@@ -44,10 +45,7 @@ func (l *Liveness) Dead(serverID string) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead == nil {
-		l.dead = make(map[string]uint64)
-	}
-	l.dead[serverID] = epoch
+	xmaps.Put(&l.dead, serverID, epoch)
 }
 
 // Up records that serverID is responding again, and undoes an earlier call to Dead. That call may have been wrong: Dead marks the process
@@ -63,10 +61,7 @@ func (l *Liveness) Up(serverID string) {
 func (l *Liveness) Left(e leader.EdgeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.left == nil {
-		l.left = make(map[string]uint64)
-	}
-	l.left[e.Node] = max(l.left[e.Node], e.Epoch)
+	xmaps.Put(&l.left, e.Node, max(l.left[e.Node], e.Epoch))
 }
 
 // recoveryTime is the time allowed for all links to recover from a partition. It is measured from the first link's recovery.

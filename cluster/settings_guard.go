@@ -68,12 +68,7 @@ func (g *settingsGuard) check() <-chan struct{} {
 
 // run performs the verifications that check has begun, until ctx ends.
 func (g *settingsGuard) run(ctx context.Context, r *reconciler) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-g.wake:
-		}
+	for wait.On(ctx, g.wake) {
 		for err := g.verify(ctx, r); err != nil; err = g.verify(ctx, r) {
 			r.logger.Debug("cannot verify the settings of a queue group; will retry", "group", r.group, "error", err)
 			if !wait.Sleep(ctx, 100*time.Millisecond) {

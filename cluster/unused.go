@@ -102,12 +102,7 @@ func (u *unused) run(ctx context.Context) error {
 }
 
 func (u *unused) work(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-u.wake:
-		}
+	for wait.On(ctx, u.wake) {
 		for id, ok := u.pop(); ok && ctx.Err() == nil; id, ok = u.pop() {
 			u.process(ctx, id)
 		}

@@ -19,6 +19,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -117,12 +118,8 @@ type Checker struct {
 // New returns a Checker.
 func New(cfg Config) *Checker {
 	c := &Checker{cfg: cfg, passwords: newVerified(), patterns: make(map[string]*pattern.Pattern)}
-	if c.cfg.Backends == nil {
-		c.cfg.Backends = []Step{{}}
-	}
-	if c.cfg.Mechanisms == nil {
-		c.cfg.Mechanisms = DefaultMechanisms()
-	}
+	defaults.Set(&c.cfg.Backends, []Step{{}})
+	defaults.Set(&c.cfg.Mechanisms, DefaultMechanisms())
 	c.cfg.Backends = slices.Clone(c.cfg.Backends)
 	for i := range c.cfg.Backends {
 		c.cfg.Backends[i].internal(c)

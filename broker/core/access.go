@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // CheckQueueAccess checks the client's permission for a queue in its virtual host.
@@ -125,10 +126,7 @@ func (s *Session) checkWritable(name string, received time.Time) error {
 		}
 	}
 	if w.valid {
-		if w.others == nil {
-			w.others = make(map[string]struct{})
-		}
-		w.others[w.last] = struct{}{}
+		xmaps.Put(&w.others, w.last, struct{}{})
 	}
 	w.last, w.valid = name, true
 	return nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // bufferUse counts the bytes of a client's partial messages and open transactions.
@@ -169,12 +170,7 @@ type runningCommit struct {
 }
 
 func (r runningCommit) ended() bool {
-	select {
-	case <-r.done:
-		return true
-	default:
-		return r.done == nil
-	}
+	return r.done == nil || wait.Closed(r.done)
 }
 
 // unreserveAfter calls Unreserve once done is closed, or at once if done is nil. It does not block.

@@ -40,12 +40,7 @@ func (s *changeSet) add(name string, limit int) {
 
 // run wakes the affected clients until ctx ends. watch returns a client's name in the set, and the flag to set before waking it.
 func (s *changeSet) run(ctx context.Context, b *Broker, watch func(*Client) (name string, changed *atomic.Bool)) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		}
+	for wait.On(ctx, s.wake) {
 		s.mu.Lock()
 		names := s.names
 		s.names = make(map[string]bool)

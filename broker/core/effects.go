@@ -7,6 +7,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Publishes and settlements take effect asynchronously, but clients rely on two guarantees that RabbitMQ gives. A session sees the effects
@@ -66,12 +68,10 @@ func (p *publishes) await(ctx context.Context) error {
 	if !p.pending() {
 		return nil
 	}
-	select {
-	case <-p.watch():
-		return nil
-	case <-ctx.Done():
+	if !wait.On(ctx, p.watch()) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // settlements records what a session must wait for until its settlements are committed. A queue commits settlements in order, so only the
@@ -94,9 +94,6 @@ func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Outcome, r
 
 func (s *Session) noteSettlement(q queue.ID, sub Subscription, outcome leader.Outcome) {
 	t := &s.settlements
-	if t.latest == nil {
-		t.latest = make(map[queue.ID]Subscription)
-	}
 	if t.latest[q] == nil && len(t.latest) == maxSettledQueues {
 		for other := range t.latest {
 			delete(t.latest, other)
@@ -104,12 +101,9 @@ func (s *Session) noteSettlement(q queue.ID, sub Subscription, outcome leader.Ou
 			break
 		}
 	}
-	t.latest[q] = sub
+	xmaps.Put(&t.latest, q, sub)
 	if outcome != leader.Ack {
-		if t.visible == nil {
-			t.visible = make(map[queue.ID]struct{})
-		}
-		t.visible[q] = struct{}{}
+		xmaps.Put(&t.visible, q, struct{}{})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -115,12 +116,8 @@ type flowState struct {
 func (m *flowMonitor) run(ctx context.Context) {
 	m.states = make(map[*Client]*flowState)
 	for {
-		if len(m.states) == 0 {
-			select {
-			case <-m.wake:
-			case <-ctx.Done():
-				return
-			}
+		if len(m.states) == 0 && !wait.On(ctx, m.wake) {
+			return
 		}
 		began := time.Now()
 		wait.Sleep(ctx, flowAfter)
@@ -141,10 +138,7 @@ func (m *flowMonitor) sampleAll(interval time.Duration) {
 	m.mu.Unlock()
 	for _, c := range active {
 		c.flow.watched.Store(false)
-		if m.states[c] == nil {
-			m.states[c] = &flowState{}
-		}
-		m.states[c].active = true
+		xmaps.GetOrNew(&m.states, c).active = true
 	}
 	for c, s := range m.states {
 		s.sample(c, interval)
@@ -198,10 +192,7 @@ func (s *flowState) stalls(c *Client) (unconfirmed, unread bool) {
 	for _, session := range c.listSessions() {
 		if sent, done := session.publishes.progress(); sent > done && !session.stopped.Load() {
 			unconfirmed = unconfirmed || s.awaited[session] > done
-			if awaited == nil {
-				awaited = make(map[*Session]uint64)
-			}
-			awaited[session] = sent
+			xmaps.Put(&awaited, session, sent)
 		}
 	}
 	full := c.conn.Status().Stalled

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // ErrAwaitsMemory means that a queue has a message, but the node's memory budget has no room for it yet.
@@ -37,9 +38,7 @@ func (s *Session) PrepareGet(name string, noAck bool, memory *inflight.Holder) *
 // the wait is over, and the caller must call Try, Await or Cancel later.
 func (g *PendingGet) Try(ctx context.Context) (f Fetched, ok bool, err error) {
 	if g.reserved != nil {
-		select {
-		case <-g.reserved:
-		default:
+		if !wait.Closed(g.reserved) {
 			return f, false, ErrAwaitsMemory
 		}
 	}
@@ -66,14 +65,12 @@ func (g *PendingGet) Try(ctx context.Context) (f Fetched, ok bool, err error) {
 func (g *PendingGet) fetch(ctx context.Context) (f Fetched, ok bool, err error) {
 	s := g.s
 	if turn := g.turn; turn != nil {
-		select {
-		case <-turn.done:
-			g.turn = nil
-			turn.fetched.Source = s.c.source(turn.fetched.Queue) // the settings may have changed during the wait
-			return s.finishGet(turn.fetched, turn.ok, g.noAck, turn.err)
-		default:
+		if !wait.Closed(turn.done) {
 			return f, false, ErrAwaitsTurn
 		}
+		g.turn = nil
+		turn.fetched.Source = s.c.source(turn.fetched.Queue) // the settings may have changed during the wait
+		return s.finishGet(turn.fetched, turn.ok, g.noAck, turn.err)
 	}
 	from, err := s.getSource(ctx, g.name)
 	if err != nil {
@@ -103,9 +100,7 @@ func (g *PendingGet) Await(ctx context.Context, timeout <-chan time.Time) (f Fet
 	for {
 		f, ok, err = g.Try(ctx)
 		if errors.Is(err, ErrAwaitsTurn) {
-			select {
-			case <-g.turn.done:
-			case <-ctx.Done():
+			if !wait.On(ctx, g.turn.done) {
 				g.turn.cancel()
 				<-g.turn.done
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Info describes a connection to operators and to Admission.
@@ -114,10 +115,7 @@ type ConsumerInfo struct {
 // Connections returns the named open connection. If name is "", it returns all open connections, sorted by name.
 func (b *Broker) Connections(name string) []Info {
 	clients := b.named(name)
-	infos := make([]Info, len(clients))
-	for i, c := range clients {
-		infos[i] = c.describe()
-	}
+	infos := xslices.Map(clients, (*Client).describe)
 	slices.SortFunc(infos, func(a, b Info) int { return strings.Compare(a.Name, b.Name) })
 	return infos
 }

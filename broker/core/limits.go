@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // channelCounts counts the node's open channels.
@@ -62,10 +63,7 @@ func (c *Client) removeChannel() {
 	defer n.mu.Unlock()
 	n.total--
 	c.channels.Add(-1)
-	n.byUser[c.Info.User]--
-	if n.byUser[c.Info.User] == 0 {
-		delete(n.byUser, c.Info.User)
-	}
+	xmaps.Add(&n.byUser, c.Info.User, -1)
 }
 
 // CheckBodySize rejects a message that is too large. A front end calls it as soon as it knows the size.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/broker/typed"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Listing visits a node's connections, channels and consumers in no particular order. It describes only those that the caller asks for, and
@@ -165,10 +166,7 @@ type consumerIndex struct {
 func (x *consumerIndex) add(k *Subscriber) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.of == nil {
-		x.of = make(map[queue.ID][]*Subscriber)
-	}
-	x.of[k.Queue.ID] = append(x.of[k.Queue.ID], k)
+	xmaps.Put(&x.of, k.Queue.ID, append(x.of[k.Queue.ID], k))
 	k.position = len(x.of[k.Queue.ID])
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core/unacked"
@@ -14,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // ErrAckTimeout means that a Consumer was canceled because a delivery stayed unacknowledged for too long.
@@ -285,17 +287,10 @@ func (k *Consumer) keepAnnotations(d *Delivery) {
 	if len(a) == 0 || k.start.From != 0 {
 		return
 	}
-	if k.annotations == nil {
-		k.annotations = make(map[uint64]queue.Annotations)
-	}
 	if len(k.annotations) > 2*k.unacked.Len() {
-		for tag := range k.annotations {
-			if !k.unacked.Has(tag) {
-				delete(k.annotations, tag)
-			}
-		}
+		maps.DeleteFunc(k.annotations, func(tag uint64, _ queue.Annotations) bool { return !k.unacked.Has(tag) })
 	}
-	k.annotations[d.Tag] = bytes.Clone(a) // without a copy, the slice would keep a whole batch of deliveries in memory
+	xmaps.Put(&k.annotations, d.Tag, bytes.Clone(a)) // without a copy, the slice would keep a whole batch of deliveries in memory
 }
 
 // ExtendTimeout is the pseudo-queue to which an AMQP 0-9-1 or STOMP client sends a delivery's identifier to extend the consumer timeout.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // AwaitStreamEntries waits until the entries that this node has accepted for a publisher reference have their outcomes.
@@ -72,11 +73,8 @@ type entriesInFlight struct {
 func (ps *namedPublishers) add(name publisherName, generation uint64, client *Client) *entriesInFlight {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if ps.byName == nil {
-		ps.byName = make(map[publisherName][]*entriesInFlight)
-	}
 	e := &entriesInFlight{owner: ps, name: name, generation: generation, client: client}
-	ps.byName[name] = append(ps.byName[name], e)
+	xmaps.Put(&ps.byName, name, append(ps.byName[name], e))
 	return e
 }
 
@@ -100,9 +98,7 @@ func (ps *namedPublishers) await(ctx context.Context, name publisherName) error 
 	for _, e := range publishers {
 		sent := e.sent.Load()
 		for changed := e.pending(sent); changed != nil; changed = e.pending(sent) {
-			select {
-			case <-changed:
-			case <-ctx.Done():
+			if !wait.On(ctx, changed) {
 				return ctx.Err()
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // StreamQueries reads a stream's bounds and publishing IDs, and reads and stores consumers' offsets. Each method needs the read permission.
@@ -97,10 +98,7 @@ func (sq *StreamQueries) StoreOffset(ctx context.Context, stream, name string, o
 		return err
 	}
 	sq.tracking().StoreOffset(q.ID, name, offset, nil)
-	if sq.stored == nil {
-		sq.stored = make(map[queue.ID]string)
-	}
-	sq.stored[q.ID] = name
+	xmaps.Put(&sq.stored, q.ID, name)
 	if len(sq.stored) >= maxStoredStreams {
 		sq.AwaitStores(ctx)
 	}

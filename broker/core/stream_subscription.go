@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // StreamSubscriptionOptions describe a StreamSubscription.
@@ -313,11 +314,9 @@ func (m *readMemory) reserve(ctx context.Context, least, most int64) error {
 	}
 	granted := make(chan struct{})
 	m.holder.Reserve(least, func() { close(granted) })
-	select {
-	case <-granted:
-		m.reserved = least
-		return nil
-	case <-ctx.Done():
+	if !wait.On(ctx, granted) {
 		return ctx.Err()
 	}
+	m.reserved = least
+	return nil
 }

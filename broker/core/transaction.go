@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Transaction buffers routed messages and settlements until a commit. At cluster level 3 and above, a commit is atomic. At lower levels, a
@@ -153,9 +154,7 @@ func (s *Session) publishAll(ctx context.Context, messages []Publication, hooks 
 	if routed && hooks.Waiting != nil {
 		hooks.Waiting()
 	}
-	select {
-	case <-outcomes.done:
-	case <-ctx.Done():
+	if !wait.On(ctx, outcomes.done) {
 		return ctx.Err()
 	}
 	if failed := outcomes.failed.Load(); failed != nil {

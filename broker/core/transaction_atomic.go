@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Committer commits transactions atomically. It requires cluster level 3.
@@ -111,12 +112,10 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	if len(routed) > 0 && hooks.Waiting != nil {
 		hooks.Waiting()
 	}
-	select {
-	case <-done:
-		return nil, c.commitError(result)
-	case <-ctx.Done():
+	if !wait.On(ctx, done) {
 		return done, ctx.Err()
 	}
+	return nil, c.commitError(result)
 }
 
 // routedMessages adds a transaction's messages to the statistics and returns those that were routed to a queue. Unroutable mandatory

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // BackgroundCommit is an atomic commit that does not block the client's goroutine.
@@ -108,9 +109,7 @@ func (b *BackgroundCommit) Finish(settle func()) error {
 	s := b.s
 	b.cancel()
 	s.c.unreserveAfter(b.done, b.bytes)
-	select {
-	case <-b.done:
-	default:
+	if !wait.Closed(b.done) {
 		return s.c.commitError(context.Canceled)
 	}
 	if b.err == nil {

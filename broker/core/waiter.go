@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // ErrWouldWait is returned by Route if Publication.Waiter is set and the message cannot be published yet.
@@ -55,15 +56,7 @@ type pendingWait struct {
 }
 
 func (w *pendingWait) running() bool {
-	if w == nil {
-		return false
-	}
-	select {
-	case <-w.done:
-		return false
-	default:
-		return true
-	}
+	return w != nil && !wait.Closed(w.done)
 }
 
 // NewWaiter returns a Waiter that calls wake when the front end should retry Route. The callback must not block. It may run on any

@@ -27,6 +27,7 @@ import (
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // maxDeaths limits the number of x-death entries. There is one entry per queue and reason. The oldest entries are dropped, so that the
@@ -172,10 +173,7 @@ const xDeath = "x-death"
 // headers adds the dead-lettering headers to old. As in RabbitMQ 4, the result is sorted by name and keeps only the
 // first of any duplicates.
 func headers(old []wire.Entry, deaths []Death, m *queue.Message, s *queue.Settings, reason queue.Reason) []wire.Entry {
-	entries := make([][]byte, len(deaths))
-	for i, d := range deaths {
-		entries[i] = d.entry
-	}
+	entries := xslices.Map(deaths, func(d Death) []byte { return d.entry })
 	all := []wire.Entry{{Key: xDeath, Value: wire.JoinArray(nil, entries)}}
 	addHeaders := func(which string) {
 		for _, f := range [...]struct{ name, value string }{{"reason", reason.String()}, {"queue", s.Name}, {"exchange", m.Exchange}} {

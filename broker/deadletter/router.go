@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // targetTimeout limits the wait for a target's response. After this time, the source queue proceeds with its other dead letters.
@@ -114,9 +115,7 @@ func New(cfg Config) *Router {
 		cfg: cfg, logger: cfg.Logger,
 		lanes: make(map[source]*lane), logged: make(map[string]struct{}),
 	}
-	if r.logger == nil {
-		r.logger = slog.Default()
-	}
+	r.logger = cmp.Or(r.logger, slog.Default())
 	return r
 }
 
@@ -246,10 +245,7 @@ func (r *Router) send(j *job) {
 // ready waits until the routing table is current. A stale table could find some targets but miss others.
 func (r *Router) ready(ctx context.Context) error {
 	if r.cfg.Ready != nil {
-		select {
-		case <-r.cfg.Ready:
-		case <-ctx.Done():
-		}
+		wait.On(ctx, r.cfg.Ready)
 	}
 	if ctx.Err() != nil || r.cfg.Current == nil {
 		return ctx.Err()

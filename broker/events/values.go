@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // PID returns a stand-in for the Erlang process ID of a connection or channel. It returns "" if id is empty.
@@ -60,11 +61,7 @@ func redact(key string, v any) any {
 		}
 		return table
 	case []any:
-		list := make([]any, len(v))
-		for i, item := range v {
-			list[i] = redact(key, item)
-		}
-		return list
+		return xslices.Map(v, func(item any) any { return redact(key, item) })
 	case string:
 		if uriKey.MatchString(key) || (strings.Contains(v, "://") && strings.ContainsAny(v, "@?")) {
 			return redactURI(v)

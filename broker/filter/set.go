@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/selector/jms"
 	"github.com/warrenmq/warren/broker/selector/sql"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Set holds the filters of an AMQP 1.0 consumer. A message is selected if it matches every filter. Messages
@@ -143,10 +144,7 @@ func (c *compiledSet) addSQL(text string) error {
 	if err != nil {
 		return err
 	}
-	readers := make([]reader, len(parsed.Names))
-	for i, name := range parsed.Names {
-		readers[i] = c.message.reader(name)
-	}
+	readers := xslices.Map(parsed.Names, c.message.reader)
 	c.add(parsed.Expr, readers)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // appendValue10 converts a valid, encoded 0-9-1 field value to 1.0.
@@ -183,7 +184,7 @@ func appendTable091(dst []byte, entries wire10.Map, depth int) ([]byte, bool) {
 	dst = append(dst, 'F', 0, 0, 0, 0)
 	start := len(dst)
 	for _, e := range entries {
-		name, ok := textOf(e.Key)
+		name, ok := typed.StringOrSymbol(e.Key)
 		if !ok || len(name) > maxShortString {
 			continue
 		}
@@ -192,14 +193,6 @@ func appendTable091(dst []byte, entries wire10.Map, depth int) ([]byte, bool) {
 		}
 	}
 	return closeLength(dst, start), true
-}
-
-func textOf(v any) (string, bool) {
-	if symbol, ok := v.(wire10.Symbol); ok {
-		return string(symbol), true
-	}
-	text, ok := v.(string)
-	return text, ok
 }
 
 func appendUUID(dst []byte, id wire10.UUID) []byte {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // attachment is the engine's state for one edge, which is a node with client connections.
@@ -161,10 +162,7 @@ func (at *attachment) waits(e *Engine, r Request) bool {
 		return false
 	}
 	if s, ok := r.(Subscribe); ok && s.Consumer.Exclusive {
-		if at.later == nil {
-			at.later = make(map[uint64][]Request)
-		}
-		at.later[s.Sub] = append(at.later[s.Sub], r)
+		xmaps.Put(&at.later, s.Sub, append(at.later[s.Sub], r))
 		return true
 	}
 	id := subOf(r)

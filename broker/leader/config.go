@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/revert"
 )
 
@@ -95,27 +96,13 @@ func (c Config) withDefaults() Config {
 	if c.Grace <= 0 {
 		c.Grace = 5 * time.Second
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
-	if c.Underway == nil {
-		c.Underway = new(InFlightBytes)
-	}
-	if c.Edges == nil {
-		c.Edges = func() []EdgeID { return nil }
-	}
-	if c.EdgeGone == nil {
-		c.EdgeGone = func(EdgeID) bool { return false }
-	}
-	if c.NetworkStable == nil {
-		c.NetworkStable = func() bool { return false }
-	}
-	if c.Unused == nil {
-		c.Unused = func(queue.ID) {}
-	}
-	if c.Expired == nil {
-		c.Expired = func(queue.ID) {}
-	}
+	defaults.Set(&c.Logger, slog.Default())
+	defaults.Set(&c.Underway, new(InFlightBytes))
+	defaults.Set(&c.Edges, func() []EdgeID { return nil })
+	defaults.Set(&c.EdgeGone, func(EdgeID) bool { return false })
+	defaults.Set(&c.NetworkStable, func() bool { return false })
+	defaults.Set(&c.Unused, func(queue.ID) {})
+	defaults.Set(&c.Expired, func(queue.ID) {})
 	return c
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // DemandWait is the maximum duration of an AwaitDemand call.
@@ -35,10 +36,7 @@ func (e *Engine) watchDemand(q *queueRuntime, known bool, done func(bool, error)
 		e.finishDemandWatches(id, hasDemand(e.queues[id]), func(other *demandWatch) bool { return other == w })
 	}
 	e.loop.At(&w.timeout, time.Now().Add(DemandWait))
-	if e.demandWatches == nil {
-		e.demandWatches = make(map[queue.ID][]*demandWatch)
-	}
-	e.demandWatches[id] = append(e.demandWatches[id], w)
+	xmaps.Put(&e.demandWatches, id, append(e.demandWatches[id], w))
 	q.Schedule()
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/streamentry"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // A direct consumer is a stream consumer whose edge reads the messages from a replica (Consumer.Direct). It subscribes without credit, so
@@ -54,14 +55,11 @@ func (d *directConsumers) add(s *sub) {
 	if !s.Direct || !s.Active {
 		return
 	}
-	if d.edges == nil {
-		d.edges = make(map[*attachment]int)
-	}
 	if len(d.edges) == 0 {
 		d.sent = s.q.streamStatus()
 	}
 	s.notified = true
-	d.edges[s.at]++
+	xmaps.Add(&d.edges, s.at, 1)
 	s.at.out.Send(s.q.streamStatus())
 }
 
@@ -70,10 +68,7 @@ func (d *directConsumers) remove(s *sub) {
 		return
 	}
 	s.notified = false
-	d.edges[s.at]--
-	if d.edges[s.at] == 0 {
-		delete(d.edges, s.at)
-	}
+	xmaps.Add(&d.edges, s.at, -1)
 }
 
 // notify sends the stream's status if it has changed. It does not wait for a takeover, because committed messages are always safe to read.
@@ -113,10 +108,7 @@ func (s Start) dependsOnEnd() bool { return s.From != FromFirst && s.From != Fro
 // subscribeAfterCommit adds a direct consumer whose start depends on the end of the stream. It first commits an empty entry, which shows
 // that this node still leads. The Raft lease does not show that: the winner of a forced election confirms messages before the old lease ends.
 func (e *Engine) subscribeAfterCommit(at *attachment, r Subscribe) {
-	if at.starting == nil {
-		at.starting = make(map[uint64]bool)
-	}
-	at.starting[r.Sub] = true
+	xmaps.Put(&at.starting, r.Sub, true)
 	e.log.Propose(queue.EncodeCommands(), func(_ []queue.Result, err error) {
 		e.loop.Post(func() {
 			wanted := at.starting[r.Sub] && at.attached

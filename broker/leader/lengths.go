@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Length is a number of messages, by state.
@@ -37,10 +38,7 @@ type counted struct {
 
 func (l *lengths) changed(id queue.ID) {
 	l.settled.Store(nil)
-	if l.touched == nil {
-		l.touched = make(map[queue.ID]struct{})
-	}
-	l.touched[id] = struct{}{}
+	xmaps.Put(&l.touched, id, struct{}{})
 }
 
 // note records a queue's current length. It ignores the hidden queues of exchanges.

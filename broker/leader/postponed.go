@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // The state machine applies a consumer's outcome under the settings that it has. Two outcomes can then remove a message irreversibly: a
@@ -71,10 +72,7 @@ func (e *Engine) settleOrPostpone(q *queueRuntime, by *tracker.Holder, o outcome
 		p.timer.Do = e.reportPostponed
 		e.loop.At(&p.timer, time.Now().Add(reportPatience))
 	}
-	if p.queues[q] == nil {
-		p.queues[q] = new(postponedOutcomes)
-	}
-	outcomes := p.queues[q]
+	outcomes := xmaps.GetOrNew(&p.queues, q)
 	q.msgs.Transfer(by, &outcomes.holder, o.seq)
 	outcomes.list = append(outcomes.list, o)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // presettleAhead is the maximum number of undelivered messages that a queue presettles. A leader's failure loses them.
@@ -151,10 +152,7 @@ func (s *sub) sendPresettled(event Deliveries) {
 		s.at.out.Send(event)
 		return
 	}
-	if p.behind == nil {
-		p.behind = make(map[*sub][]heldDeliveries)
-	}
-	p.behind[s] = append(p.behind[s], heldDeliveries{event, s.deferred})
+	xmaps.Put(&p.behind, s, append(p.behind[s], heldDeliveries{event, s.deferred}))
 }
 
 // sendHeld runs after each deferred event of s. It sends the presettled deliveries that have waited for it.

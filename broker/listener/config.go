@@ -36,9 +36,7 @@ func (c Config) withDefaults() Config {
 	c.MaxHandshakes = cmp.Or(c.MaxHandshakes, 1_000)
 	c.MaxHandshakesPerAddress = cmp.Or(c.MaxHandshakesPerAddress, c.MaxHandshakes+1+c.MaxHandshakes/8)
 	c.Logger = cmp.Or(c.Logger, slog.Default())
-	if c.Stats == nil {
-		c.Stats = new(stats.Node)
-	}
+	c.Stats = cmp.Or(c.Stats, new(stats.Node))
 	return c
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Suspendable is a net.Listener on one or more addresses. While it is suspended, its sockets are
@@ -143,10 +145,7 @@ func (s *Suspendable) Resume() error {
 	if s.open != nil || s.closed {
 		return nil
 	}
-	var addrs []string
-	for _, addr := range s.addrs {
-		addrs = append(addrs, addr.String())
-	}
+	addrs := xslices.Map(s.addrs, func(addr net.Addr) string { return addr.String() })
 	open, err := listenAll(addrs, s.listen)
 	if err != nil {
 		return fmt.Errorf("reopen the listener: %w", err)

@@ -2,7 +2,9 @@ package management
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,10 +89,7 @@ func readPurposes(ctx context.Context, o Observer, queues map[queue.ID]unconsume
 	if !ok || len(queues) == 0 {
 		return
 	}
-	ids := make([]queue.ID, 0, len(queues))
-	for id := range queues {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(queues))
 	for _, head := range observer.FirstMessages(ctx, ids) {
 		q, m := queues[head.Queue], message.Stored(head.Properties)
 		if _, expires, err := m.TTL(); err == nil && expires && q.deadLetters {

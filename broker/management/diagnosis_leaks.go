@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // This file gathers the doctor's facts about who holds the connections, channels and queues.
@@ -94,11 +95,7 @@ func (c *queueCensus) current(defs api.Catalog) map[declarer]*declaredQueues {
 	c.scannedAt, c.declared = time.Now(), make(map[declarer]*declaredQueues)
 	scanQueues(defs, func(t *topology.Topology, q *topology.Queue) {
 		key := declarer{q.VHost, q.User}
-		d := c.declared[key]
-		if d == nil {
-			d = new(declaredQueues)
-			c.declared[key] = d
-		}
+		d := xmaps.GetOrNew(&c.declared, key)
 		d.count++
 		temporary := q.Exclusive || q.AutoDelete || strings.HasPrefix(q.Name, "amq.gen-")
 		if temporary && !isMQTTSession(q.Name) && !t.Settings(q).Expires.Set {

@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // outcomeObserver is an optional part of an Observer. observe.Recorder documents the methods.
@@ -51,10 +52,7 @@ type nodeOutcomes struct {
 const maxOutcomes = 500
 
 func (s *outcomeSource) local(node string, req *nodequery.Request) *nodeOutcomes {
-	visible := make(map[string]bool, len(req.VHosts))
-	for _, vhost := range req.VHosts {
-		visible[vhost] = true
-	}
+	visible := xmaps.SetOf(req.VHosts)
 	return &nodeOutcomes{s.localRefusals(req, visible), s.localConsumers(node, visible), s.localOvertaken(visible)}
 }
 

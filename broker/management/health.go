@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/certs"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // healthAPI serves the health checks.
@@ -199,10 +200,7 @@ func (s *healthAPI) portListener(w http.ResponseWriter, _ *http.Request, p api.P
 	if err != nil {
 		return api.BadRequest("Invalid port")
 	}
-	ports := []int{}
-	for _, l := range s.health().Listeners {
-		ports = append(ports, l.Port)
-	}
+	ports := xslices.Map(s.health().Listeners, func(l Listener) int { return l.Port })
 	if !slices.Contains(ports, port) {
 		return unhealthy("No active listener", map[string]any{"missing": port, "ports": ports})
 	}
@@ -220,10 +218,7 @@ var protocolNames = map[string]string{
 
 // protocolListener requires a listener for each of the comma-separated protocols in the path.
 func (s *healthAPI) protocolListener(w http.ResponseWriter, _ *http.Request, p api.Params) error {
-	active := []string{}
-	for _, l := range s.health().Listeners {
-		active = append(active, l.Protocol)
-	}
+	active := xslices.Map(s.health().Listeners, func(l Listener) string { return l.Protocol })
 	slices.Sort(active)
 	active = slices.Compact(active)
 	missing := []string{}
@@ -393,10 +388,7 @@ func (s *healthAPI) nodeCheck(w http.ResponseWriter, r *http.Request, p api.Para
 	case !nodes[i].Running:
 		return unhealthy("nodedown", nil)
 	case len(nodes[i].alarms()) > 0:
-		var resources []string
-		for _, a := range nodes[i].alarms() {
-			resources = append(resources, a.Resource)
-		}
+		resources := xslices.Map(nodes[i].alarms(), func(a alarm) string { return a.Resource })
 		return unhealthy("resource alarm(s) in effect:["+strings.Join(resources, ",")+"]", nil)
 	}
 	if n := s.assess(r).Node(name); n.Report != nil && !n.Accepts {

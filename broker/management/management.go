@@ -41,6 +41,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
 )
@@ -81,18 +82,10 @@ func New(cfg Config) (*Server, error) {
 	cfg.DefaultQueueType = cmp.Or(cfg.DefaultQueueType, "classic")
 	cfg.MaxBodyBytes = cmp.Or(cfg.MaxBodyBytes, api.DefaultMaxBodyBytes)
 	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Second)
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
-	if cfg.ClusterTags == nil {
-		cfg.ClusterTags = map[string]string{} // encode as {} instead of null
-	}
-	if cfg.NodeTags == nil {
-		cfg.NodeTags = map[string]string{}
-	}
-	if cfg.Attempts == nil {
-		cfg.Attempts = new(auth.Attempts)
-	}
+	defaults.Set(&cfg.Logger, slog.Default())
+	defaults.Set(&cfg.ClusterTags, map[string]string{}) // encode as {} instead of null
+	defaults.Set(&cfg.NodeTags, map[string]string{})
+	defaults.Set(&cfg.Attempts, new(auth.Attempts))
 	s := &Server{cfg: cfg}
 	if err := s.wire(); err != nil {
 		return nil, err

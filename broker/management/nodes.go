@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // nodeAPI serves the state of nodes and runs admin commands on them.
@@ -292,10 +293,7 @@ type Setting struct{ Key, Value string }
 
 // environment serves this node's settings as Erlang terms, as RabbitMQ does.
 func (s *nodeAPI) environment(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
-	pairs := make([]string, len(s.settings))
-	for i, x := range s.settings {
-		pairs[i] = "{" + policy.Atom(x.Key) + "," + policy.BinaryTerm(x.Value) + "}"
-	}
+	pairs := xslices.Map(s.settings, func(x Setting) string { return "{" + policy.Atom(x.Key) + "," + policy.BinaryTerm(x.Value) + "}" })
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	fmt.Fprintf(w, "[{warren,[%s]}]\n", strings.Join(pairs, ",\n          "))
 	return nil

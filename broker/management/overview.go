@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // overviewAPI serves cluster-wide totals.
@@ -170,11 +171,8 @@ func ages(keep stats.Retention) (list []int64) {
 	return list
 }
 
-func exchangeTypes() (list []named) {
-	for _, name := range topology.ExchangeTypes() {
-		list = append(list, named{name, "AMQP " + name + " exchange", true})
-	}
-	return list
+func exchangeTypes() []named {
+	return xslices.Map(topology.ExchangeTypes(), func(name string) named { return named{name, "AMQP " + name + " exchange", true} })
 }
 
 // totals holds cluster-wide statistics.

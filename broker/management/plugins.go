@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Plugin describes a RabbitMQ plugin.
@@ -90,9 +91,6 @@ func pluginGroup(description, names string) (list []Plugin) {
 }
 
 // PluginNames returns the names of the built-in plugins.
-func PluginNames() (names []string) {
-	for _, p := range Plugins() {
-		names = append(names, p.Name)
-	}
-	return names
+func PluginNames() []string {
+	return xslices.Map(Plugins(), func(p Plugin) string { return p.Name })
 }

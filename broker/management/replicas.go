@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // replicaAPI adds and removes the replicas of queues.
@@ -130,10 +131,7 @@ func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.
 	if q.Group == 0 {
 		return &api.Error{Status: http.StatusServiceUnavailable, Code: errcode.NotReplicated, Body: failure{"failed", notReplicated}}
 	}
-	rows := []replicaJSON{}
-	for _, replica := range s.replicas.Replicas(r.Context(), q.Group) {
-		rows = append(rows, replica.row())
-	}
+	rows := xslices.Map(s.replicas.Replicas(r.Context(), q.Group), func(replica Replica) replicaJSON { return replica.row() })
 	return api.Reply(w, rows)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // stuckAPI serves the doctor's report, and lists the queues and clients that are stalling message flow.
@@ -384,10 +385,7 @@ func (s *stuckAPI) largest(values []leader.Value, vhosts []string, limit int) (f
 	slices.SortFunc(values, func(a, b leader.Value) int {
 		return cmp.Or(cmp.Compare(b.Value, a.Value), cmp.Compare(a.Queue, b.Queue))
 	})
-	visible := make(map[string]bool, len(vhosts))
-	for _, vhost := range vhosts {
-		visible[vhost] = true
-	}
+	visible := xmaps.SetOf(vhosts)
 	s.defs.View(func(t *topology.Topology) {
 		for i := 0; i < len(values) && len(found) < limit; i++ {
 			if q := t.QueueByID(values[i].Queue); q != nil && visible[q.VHost] && !q.Hidden() && !topology.IsReplyQueue(q.Name) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // JSONTable applies JSONValue to each entry of a field table. The result is never nil.
@@ -25,11 +26,7 @@ func JSONValue(v any) any {
 	case map[string]any:
 		return JSONTable(v)
 	case []any:
-		out := make([]any, len(v))
-		for i := range v {
-			out[i] = JSONValue(v[i])
-		}
-		return out
+		return xslices.Map(v, JSONValue)
 	case []byte:
 		if utf8.Valid(v) {
 			return string(v)

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Families collects the metrics of one scrape, grouped by name. It is not safe for concurrent use.
@@ -22,11 +25,8 @@ func (f *Families) add(kind dto.MetricType, name, help string, labels []string) 
 	name = f.prefixed(name)
 	family := f.byName[name]
 	if family == nil {
-		if f.byName == nil {
-			f.byName = make(map[string]*dto.MetricFamily)
-		}
 		family = &dto.MetricFamily{Name: &name, Help: &help, Type: &kind}
-		f.byName[name] = family
+		xmaps.Put(&f.byName, name, family)
 	}
 	m := &dto.Metric{}
 	if len(labels) > 0 {
@@ -86,10 +86,7 @@ func (f *Families) Histogram(name, help string, bounds []float64, counts []uint6
 func (f *Families) sorted() []*dto.MetricFamily {
 	repairLabels(f.labelValues)
 	f.addDeprecated()
-	list := make([]*dto.MetricFamily, 0, len(f.byName))
-	for _, family := range f.byName {
-		list = append(list, family)
-	}
+	list := slices.AppendSeq(make([]*dto.MetricFamily, 0, len(f.byName)), maps.Values(f.byName))
 	slices.SortFunc(list, func(a, b *dto.MetricFamily) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	return list
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // ledgerCount is one of a queue's message counters (queue.Ledger). Counters at zero are left out, because they would add over 20 series for
@@ -47,14 +48,7 @@ func (s *scrape) ledgerClass(class queue.CounterClass, name, label, help string)
 
 // messageGroups adds the message group metrics. Queues that do not use message groups get no series.
 func (s *scrape) messageGroups() {
-	grouped := sync.OnceValue(func() (list []Queue) {
-		for _, q := range s.queues() {
-			if q.Grouped {
-				list = append(list, q)
-			}
-		}
-		return list
-	})
+	grouped := sync.OnceValue(func() []Queue { return xslices.Filter(s.queues(), func(q Queue) bool { return q.Grouped }) })
 	addColumn(s, grouped, queueLabels, "warren_queue_group_keys_owned", "Message group keys of which a consumer has unacknowledged messages.",
 		func(q *Queue) float64 { return float64(q.KeysOwned) })
 	addColumn(s, grouped, queueLabels, "warren_queue_messages_waiting_for_key", "Ready messages that were passed over because their message group was busy.",

@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
@@ -95,12 +96,8 @@ func New(cfg Config) (*Server, error) {
 		cfg.Attempts == nil || cfg.View == nil || cfg.Health.Live == nil || cfg.Health.Ready == nil || cfg.Health.Started == nil {
 		return nil, errors.New("metrics: Config requires Identity, Node, Stats, Queues, Connections, Channels, Attempts, View and Health")
 	}
-	if cfg.Replication == nil {
-		cfg.Replication = func(*Families) {}
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	defaults.Set(&cfg.Replication, func(*Families) {})
+	defaults.Set(&cfg.Logger, slog.Default())
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), runtime: prometheus.NewRegistry(), perObjectSlots: make(chan struct{}, maxPerObjectScrapes)}
 	if err := errors.Join(s.runtime.Register(collectors.NewGoCollector()),
 		s.runtime.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Streams holds totals over the streams led by a node.
@@ -59,14 +60,7 @@ func (f *Families) streamErrors(protocol string, s *stats.Protocol) {
 }
 
 func (s *scrape) streamTiers() {
-	streams := sync.OnceValue(func() (list []Queue) {
-		for _, q := range s.queues() {
-			if q.RemoteBytes != nil {
-				list = append(list, q)
-			}
-		}
-		return list
-	})
+	streams := sync.OnceValue(func() []Queue { return xslices.Filter(s.queues(), func(q Queue) bool { return q.RemoteBytes != nil }) })
 	addColumn(s, streams, queueLabels, "warren_stream_remote_bytes", "Size of the stream's messages that are in the object store. The rest is on the replicas' disks.",
 		func(q *Queue) float64 { return float64(*q.RemoteBytes) })
 }

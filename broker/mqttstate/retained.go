@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 func (r Retain) apply(c *change) (Result, error) {
@@ -104,10 +105,7 @@ func (s *State) findRetained(vhost, topic string) (r *Retained) {
 }
 
 func (s *State) addRetained(vhost string, r *Retained) {
-	if s.retained[vhost] == nil {
-		s.retained[vhost] = new(topicfilter.Topics[*Retained])
-	}
-	s.retained[vhost].Set(r.Topic, r)
+	xmaps.GetOrNew(&s.retained, vhost).Set(r.Topic, r)
 	s.retainedCount++
 	s.retainedBytes += int64(r.Size())
 	if t, ok := retainedTimer(vhost, r); ok {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 func (o Open) apply(c *change) (Result, error) {
@@ -245,10 +246,7 @@ func (s *State) countRecord(k Key, n int) {
 }
 
 func (s *State) addOffline(vhost string, n int) {
-	s.offline[vhost] += n
-	if s.offline[vhost] == 0 {
-		delete(s.offline, vhost)
-	}
+	xmaps.Add(&s.offline, vhost, n)
 }
 
 // OfflineSessions returns the number of a virtual host's sessions that have no connection.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxClaims limits how many assignments of QoS 2 messages to sessions (see Claim) a shared subscription remembers. An assignment leaks if a
@@ -50,10 +51,7 @@ func (c *change) setShares(s *Session, shares []Share) {
 
 func (s *State) join(vhost string, sub Share) {
 	key := shareKey{vhost, sub.Name, sub.Filter}
-	if s.shares[key] == nil {
-		s.shares[key] = new(share)
-	}
-	s.shares[key].members++
+	xmaps.GetOrNew(&s.shares, key).members++
 }
 
 func (c *change) leave(vhost string, sub Share) {

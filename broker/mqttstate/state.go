@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/internal/ordered"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const treeDegree = 16
@@ -198,10 +199,7 @@ func (s *State) Growth(o Open) (bytes int64, isNew bool) {
 }
 
 func (s *State) addSessionBytes(vhost string, bytes int) {
-	s.sessionBytes[vhost] += int64(bytes)
-	if s.sessionBytes[vhost] == 0 {
-		delete(s.sessionBytes, vhost)
-	}
+	xmaps.Add(&s.sessionBytes, vhost, int64(bytes))
 }
 
 func (s *State) addWillBytes(vhost string, bytes int) {

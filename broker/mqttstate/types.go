@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -172,13 +173,8 @@ func (s *Session) Completed(d Delivery) bool {
 }
 
 // AwaitingPubcomp counts the released messages that the client has not completed.
-func (s *Session) AwaitingPubcomp() (n int) {
-	for _, d := range s.Released {
-		if !s.Completed(d) {
-			n++
-		}
-	}
-	return n
+func (s *Session) AwaitingPubcomp() int {
+	return xslices.Count(s.Released, func(d Delivery) bool { return !s.Completed(d) })
 }
 
 // Share is a session's shared subscription.

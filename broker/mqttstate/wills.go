@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // PendingWill is a due will message whose publication is not yet confirmed. It is immutable.
@@ -55,10 +56,7 @@ func (s *State) removeWill(id uint64) {
 		return
 	}
 	s.addWillBytes(w.VHost, -w.Will.Size())
-	s.pendingWills[w.Key]--
-	if s.pendingWills[w.Key] == 0 {
-		delete(s.pendingWills, w.Key)
-	}
+	xmaps.Add(&s.pendingWills, w.Key, -1)
 }
 
 // HasPendingWill reports whether a will message of the client is due but not yet confirmed as published.

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Column selects the statistic by which a list of queues is sorted.
@@ -151,10 +152,7 @@ func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64
 
 // headColumn returns the timestamp of each queue's first message. It queries the groups concurrently, since reads may wait for the disk.
 func (r *Recorder) headColumn(ctx context.Context, c *Column) map[uint64]leader.Column {
-	vhosts := make(map[string]bool, len(c.VHosts))
-	for _, vhost := range c.VHosts {
-		vhosts[vhost] = true
-	}
+	vhosts := xmaps.SetOf(c.VHosts)
 	var (
 		reading sync.WaitGroup
 		mu      sync.Mutex
@@ -162,10 +160,7 @@ func (r *Recorder) headColumn(ctx context.Context, c *Column) map[uint64]leader.
 	)
 	for group, e := range r.cfg.Engines() {
 		reading.Go(func() {
-			unread := make(map[queue.ID]bool, len(c.Unread[group]))
-			for _, id := range c.Unread[group] {
-				unread[id] = true
-			}
+			unread := xmaps.SetOf(c.Unread[group])
 			include := func(id queue.ID, vhost string) bool { return vhosts[vhost] && (!c.Resume || unread[id]) }
 			g, err := e.HeadColumn(ctx, headsTime, include, headValue)
 			if err != nil {

@@ -13,6 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/defaults"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Config sets a Recorder's data sources and sample retention.
@@ -81,15 +83,9 @@ type query struct {
 
 // New makes a Recorder; Run starts it.
 func New(cfg Config) *Recorder {
-	if cfg.Global == nil {
-		cfg.Global = DefaultGlobal
-	}
-	if cfg.Detailed == nil {
-		cfg.Detailed = DefaultDetailed
-	}
-	if cfg.Busy == 0 {
-		cfg.Busy = 10_000
-	}
+	defaults.Set(&cfg.Global, DefaultGlobal)
+	defaults.Set(&cfg.Detailed, DefaultDetailed)
+	defaults.Set(&cfg.Busy, 10_000)
 	return &Recorder{
 		cfg: cfg, global: cfg.Global.WithRates(), detailed: cfg.Detailed.WithRates(),
 		queries: make(chan query), queues: make(map[queue.ID]*record), lengths: make(lengths),
@@ -151,10 +147,7 @@ func (r *Recorder) refresh(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	select {
-	case <-a.done:
-	case <-ctx.Done():
-	}
+	wait.On(ctx, a.done)
 }
 
 // catchUp samples the last complete second, unless that has been done. If the clock was set back a little, sampling waits for it. If it

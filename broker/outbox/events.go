@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // shortenedBytes is the length to which the strings of an oversized event are truncated.
@@ -155,11 +156,7 @@ func fieldValue(v any) any {
 }
 
 func fieldArray[T any](items []T) []any {
-	array := make([]any, len(items))
-	for i, item := range items {
-		array[i] = fieldValue(item)
-	}
-	return array
+	return xslices.Map(items, func(item T) any { return fieldValue(item) })
 }
 
 // encodeAMQP10 encodes an event's fields as message annotations. For example, auto_delete becomes x-opt-auto-delete.

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const maxRoutingKeyBytes = 255
@@ -209,9 +210,6 @@ func integer(n uint64) []byte {
 }
 
 func stringArray(items []string) []byte {
-	values := make([][]byte, len(items))
-	for i, item := range items {
-		values[i] = text(item)
-	}
+	values := xslices.Map(items, text)
 	return wire.JoinArray(nil, values)
 }

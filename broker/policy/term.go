@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Integer converts an integer of any width to int64.
@@ -33,16 +34,10 @@ func Term(v any) string {
 	case string:
 		return BinaryTerm(v)
 	case []any:
-		parts := make([]string, len(v))
-		for i, e := range v {
-			parts[i] = Term(e)
-		}
+		parts := xslices.Map(v, Term)
 		return "[" + strings.Join(parts, ",") + "]"
 	case map[string]any:
-		parts := make([]string, 0, len(v))
-		for _, k := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, BinaryTerm(k)+" => "+Term(v[k]))
-		}
+		parts := xslices.Map(slices.Sorted(maps.Keys(v)), func(k string) string { return BinaryTerm(k) + " => " + Term(v[k]) })
 		return "#{" + strings.Join(parts, ",") + "}"
 	}
 	return fmt.Sprint(v)

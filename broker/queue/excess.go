@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // excess describes a drop-head queue that, when its group thawed, was over its length limit or had received additions without their
@@ -34,7 +35,7 @@ func (s *State) awaitRemovals(q *Queue, awaits bool) {
 	if !awaits {
 		delete(s.excess, q.id)
 	} else if s.level >= level.Sixth && q.dropsHead() {
-		put(&s.excess, q.id, excess{})
+		xmaps.Put(&s.excess, q.id, excess{})
 	}
 }
 
@@ -47,7 +48,7 @@ func (s *State) noteExcess() {
 		x, noted := before[q.id]
 		awaits := noted && x.next == 0
 		if q.dropsHead() && (awaits || above(q.messages, q.settings.MaxLength) || above(q.bytes, q.settings.MaxLengthBytes)) {
-			put(&s.excess, q.id, excess{next: q.next, messages: q.messages, bytes: q.bytes})
+			xmaps.Put(&s.excess, q.id, excess{next: q.next, messages: q.messages, bytes: q.bytes})
 		}
 	}
 }
@@ -66,6 +67,6 @@ func (s *State) restoreExcess(r *reader) {
 	id := ID(0)
 	for range r.Count(4) {
 		id = r.idAfter(id)
-		put(&s.excess, id, excess{next: r.Uvarint(), messages: r.Uvarint(), bytes: r.Uvarint()})
+		xmaps.Put(&s.excess, id, excess{next: r.Uvarint(), messages: r.Uvarint(), bytes: r.Uvarint()})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Counter identifies one count in a queue's Ledger. Counter values are stored in snapshots and log entries. A new counter must therefore
@@ -201,10 +202,7 @@ func (l *LossCounts) Since(earlier *LossCounts) (increase map[Counter]uint64) {
 		if l[i] <= earlier[i] {
 			continue
 		}
-		if increase == nil {
-			increase = make(map[Counter]uint64)
-		}
-		increase[c] = l[i] - earlier[i]
+		xmaps.Put(&increase, c, l[i]-earlier[i])
 	}
 	return increase
 }

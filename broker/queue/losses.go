@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue/internal/adjacent"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxLostRanges limits the ranges of one list. Beyond it, neighbors are joined, so a copy also keeps the settled messages between them.
@@ -109,7 +110,7 @@ func (s *State) applyRecordingLosses(m moment, commands ...Command) Result {
 	for kind, after := range q.liveNumbers() {
 		l.ranges[kind] = joinRanges(l.ranges[kind], slices.Collect(without(slices.Values(before[kind]), after)))
 	}
-	put(&s.losses, id, l)
+	xmaps.Put(&s.losses, id, l)
 	return result
 }
 
@@ -202,7 +203,7 @@ func (s *State) restoreLosses(r *reader) {
 		for kind := range l.ranges {
 			l.ranges[kind] = r.ascending(0)
 		}
-		put(&s.losses, id, l)
+		xmaps.Put(&s.losses, id, l)
 	}
 }
 

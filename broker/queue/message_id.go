@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -57,9 +58,7 @@ func (id *messageID) in(w *window, now int64) bool {
 
 // readMessageID reads the deduplication ID from the given header. It falls back to the message_id property.
 func readMessageID(properties []byte, header string, at uint64) (id messageID) {
-	if header == "" {
-		header = DeduplicationHeader
-	}
+	header = cmp.Or(header, DeduplicationHeader)
 	headers, property := splitProperties(properties)
 	for r := newReader(headers); r.Len() > 0; {
 		switch name, f := r.shortString(), r.headerField(); {
@@ -232,9 +231,7 @@ func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
 
 // readMessageID10 reads the deduplication ID from the named annotation or application property. It falls back to the message-id property.
 func readMessageID10(parts *[5][]byte, header string, at uint64) (id messageID) {
-	if header == "" {
-		header = DeduplicationHeader
-	}
+	header = cmp.Or(header, DeduplicationHeader)
 	for i, entries := range [...]reader{elements10(parts[0]), elements10(parts[2])} {
 		for entries.Len() > 0 {
 			switch name, v := entries.value10(), entries.value10(); {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // mirror applies one piece of a Recording to the copy of a queue in a frozen group, or of a moving queue. It keeps the source's numbers,
@@ -246,7 +247,7 @@ func (b *MirrorBuilder) addMessages(c *mirror, step *addMessages, encoded []byte
 	}
 	c.section = b.lastSection()
 	c.first = b.messages.sections[c.section].count - ordinals
-	put(&b.pieces, c.queue, b.pieces[c.queue]+1)
+	xmaps.Put(&b.pieces, c.queue, b.pieces[c.queue]+1)
 	b.crowded = b.crowded || b.pieces[c.queue] >= maxPiecesPerSection
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/statefields"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // siteGroup is a group with its log and its segment files. It implements RecordedBodies.
@@ -91,7 +92,7 @@ func (g *siteGroup) archive(id ID, runs int) {
 		return
 	}
 	if closed := g.do(CloseSegment{Queue: id, Last: chunks[len(chunks)-1].Next() - 1})[0]; closed.Status == Applied {
-		put(&g.files, closed.Seq, chunks)
+		xmaps.Put(&g.files, closed.Seq, chunks)
 		size := 104 // like a file of format 2
 		for _, c := range chunks {
 			size += 28 + len(c.Data)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // keepLive removes the messages of one list with the numbers (after, through], except for those that are live in the source.
@@ -300,7 +301,7 @@ func (c *setDelivery) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	s.awaitRemovals(q, q.next > c.last+1)
 	delete(s.presettled, q.id)
 	if c.presettled.First > 0 && !q.settings.Stream { // no leader has term 0, so the next one removes the messages
-		put((*map[ID]presettledRange)(&s.presettled), q.id, presettledRange{Range: c.presettled})
+		xmaps.Put((*map[ID]presettledRange)(&s.presettled), q.id, presettledRange{Range: c.presettled})
 		s.trimPresettled(q.id)
 	}
 	return Applied

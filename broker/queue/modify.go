@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Modify records a consumer's changes to an unsettled message. The delivery's Requeue or Settle follows in the same log entry. If the new
@@ -69,10 +70,7 @@ type modifications struct {
 
 func (ms *modifications) set(seq uint64, d *Modification) {
 	ms.remove(seq)
-	if ms.bySeq == nil {
-		ms.bySeq = make(map[uint64]*Modification)
-	}
-	ms.bySeq[seq] = d
+	xmaps.Put(&ms.bySeq, seq, d)
 	ms.bytes += len(d.Annotations)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/archive"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Position says how much of a queue a copy in another cluster has received. A copy keeps the numbers of its source.
@@ -74,7 +75,7 @@ func readPosition(p Position) (copyPosition, error) {
 	for r.Len() > 0 && len(c.windows) < maxPositionWindows {
 		exchange, w := r.Uvarint(), windowPosition{entries: r.Uvarint32()}
 		copy(w.newest[:], r.Take(uint64(entryBytes)))
-		put(&c.windows, exchange, w)
+		xmaps.Put(&c.windows, exchange, w)
 	}
 	if !r.Done() || c.first > c.last[queuedList]+1 {
 		return copyPosition{}, malformed("position of a copy")

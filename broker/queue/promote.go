@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // promotedPosition has the numbers of a Position.
@@ -85,7 +86,7 @@ func (r *reader) readPromoted() {
 	before := ID(0)
 	for range r.Count(4) {
 		id := r.idAfter(before)
-		put(&r.promoted, id, &promotedPosition{next: r.Uvarint(), scheduled: r.Uvarint(), deadLetter: r.Uvarint()})
+		xmaps.Put(&r.promoted, id, &promotedPosition{next: r.Uvarint(), scheduled: r.Uvarint(), deadLetter: r.Uvarint()})
 		before = id
 	}
 }

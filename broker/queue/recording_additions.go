@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue/internal/archive"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // RecordedBodies reads the messages of a Recording.
@@ -247,7 +248,7 @@ func (r *logReader) prefetch(queues []*recordedQueue, share uint64) error {
 			return fmt.Errorf("log entry %d: %w", index, err)
 		}
 		if batch = CompactBatch(batch, ordinals); len(batch) <= prefetchBytes {
-			put(&r.prefetched, index, slices.Clone(batch)) // CompactBatch may return its argument, which the next read overwrites
+			xmaps.Put(&r.prefetched, index, slices.Clone(batch)) // CompactBatch may return its argument, which the next read overwrites
 			size += len(batch)
 		}
 	}

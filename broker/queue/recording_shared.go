@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // ShareMessages makes Additions emit a message once, however many of the selected queues lack it. The caller must then be ready for shared
@@ -198,7 +199,7 @@ func (p *sharedDraft) addToQueue(c *lackingCursor) {
 	step := p.steps[c.queue]
 	if step == nil {
 		step = &addShared{addMessages: addMessages{kind: queuedList, after: c.queue.copy.last[queuedList]}}
-		put(&p.steps, c.queue, step)
+		xmaps.Put(&p.steps, c.queue, step)
 		p.queues, p.stepBytes = append(p.queues, c.queue), p.stepBytes+sharedStepBytes
 	}
 	span, n := mirrorSpan{first: c.run.first + uint64(c.n), count: 1, at: c.run.at}, len(step.spans)

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // A relocation moves a queue to another group, from level 6. The meta group numbers each queue's moves and decides their outcomes. A group
@@ -196,9 +197,9 @@ func (s *State) relocate(m moment, c Relocate) Result {
 }
 
 func (s *State) setRelocation(id ID, r Relocation) {
-	put(&s.relocations, id, r)
+	xmaps.Put(&s.relocations, id, r)
 	if r.Phase.inTransit() {
-		put(&s.transit, id, struct{}{})
+		xmaps.Put(&s.transit, id, struct{}{})
 	} else {
 		delete(s.transit, id)
 	}

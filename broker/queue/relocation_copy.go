@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // ErrInTransit means that a queue was held or has changed its group while it was being read. A later attempt finds it.
@@ -161,10 +162,10 @@ func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	s.setRelocation(id, record)
 	s.forgetAttributes(id)
 	if h.excess.next > 0 {
-		put(&s.excess, id, h.excess)
+		xmaps.Put(&s.excess, id, h.excess)
 	}
 	if len(slices.Concat(h.lost[:]...)) > 0 {
-		put(&s.losses, id, losses{ranges: h.lost})
+		xmaps.Put(&s.losses, id, losses{ranges: h.lost})
 	}
 	claims, r := make(flow.Claims), newReader(h.claims)
 	if claims.Restore(&r.Reader); claims[id] != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue/internal/retained"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Snapshot is a copy-on-write snapshot of a State. Its queues are encoded a few at a time, between calls to Apply. If Apply is about to
@@ -44,16 +45,10 @@ func (f *Snapshot) keep(q *Queue) {
 func (f *Snapshot) encode(i int, q *Queue) {
 	f.parts[i] = q.appendSnapshot(nil)
 	if q.windows != nil || q.jobs != nil {
-		if f.windows == nil {
-			f.windows = make(map[ID][][]byte)
-		}
-		f.windows[q.id] = q.deduplicationParts()
+		xmaps.Put(&f.windows, q.id, q.deduplicationParts())
 	}
 	if q.schedule != nil {
-		if f.schedules == nil {
-			f.schedules = make(map[ID]*schedule)
-		}
-		f.schedules[q.id] = q.schedule.freeze()
+		xmaps.Put(&f.schedules, q.id, q.schedule.freeze())
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // A Tx command is encoded as follows. Counts are u32.
@@ -164,7 +166,7 @@ func (s *State) restoreTransactions(r *reader) {
 			r.Fail()
 			return
 		}
-		put(&t.coordinators, incarnation, r.coordinator())
+		xmaps.Put(&t.coordinators, incarnation, r.coordinator())
 		previous = incarnation
 	}
 	var id TxID
@@ -175,7 +177,7 @@ func (s *State) restoreTransactions(r *reader) {
 			r.Fail()
 			return
 		}
-		put(&t.decisions, id, participants)
+		xmaps.Put(&t.decisions, id, participants)
 	}
 	id = TxID{}
 	for range r.Count32(txIDBytes + 4 + leastTxTarget) {

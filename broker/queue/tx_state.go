@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // transactions holds a State's transaction records. Its zero value is empty.
@@ -71,7 +72,7 @@ func (t *transactions) advance(c Tx) {
 	known := t.coordinators[from.Incarnation]
 	if known == nil || known.epoch < from.Epoch {
 		known = &coordinator{epoch: from.Epoch}
-		put(&t.coordinators, from.Incarnation, known)
+		xmaps.Put(&t.coordinators, from.Incarnation, known)
 	}
 	if known.epoch == from.Epoch && c.Floor > known.floor {
 		known.floor = c.Floor
@@ -81,14 +82,6 @@ func (t *transactions) advance(c Tx) {
 			known.records = nil
 		}
 	}
-}
-
-// put sets a map entry, allocating the map if it is nil.
-func put[K comparable, V any](m *map[K]V, key K, value V) {
-	if *m == nil {
-		*m = make(map[K]V)
-	}
-	(*m)[key] = value
 }
 
 // result returns a transaction's state, or status 0 if it is new. Call t.advance first, which creates the coordinator's entry.
@@ -143,7 +136,7 @@ func (s *State) beginPart(m moment, c Tx) TxResult {
 		return TxResult{Status: TxPrepared}
 	}
 	if len(c.Peers) > 0 {
-		put(&s.txs.decisions, c.ID, c.Peers)
+		xmaps.Put(&s.txs.decisions, c.ID, c.Peers)
 	}
 	return s.applyPart(m, c.ID, c.Settlements, c.Messages)
 }
@@ -343,7 +336,7 @@ func (h *txHold) withLocked(ranges []Range) []Range {
 
 func (s *State) holdOf(id ID) *txHold {
 	if s.txs.holds[id] == nil {
-		put(&s.txs.holds, id, &txHold{})
+		xmaps.Put(&s.txs.holds, id, &txHold{})
 		if q := s.queues[id]; q != nil {
 			q.tx = s.txs.holds[id]
 		}
@@ -363,7 +356,7 @@ func (p *PreparedPart) lockedQueues() []ID {
 
 // holdPart reserves room for a part's messages and locks its deliveries.
 func (s *State) holdPart(p *PreparedPart) {
-	put(&s.txs.prepared, p.ID, p)
+	xmaps.Put(&s.txs.prepared, p.ID, p)
 	for _, section := range p.Sections {
 		for _, id := range section.Queues {
 			h := s.holdOf(id)

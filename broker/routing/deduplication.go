@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // A deduplicating exchange does not drop messages itself. Instead, each downstream queue keeps a deduplication window for that exchange and
@@ -55,10 +56,7 @@ func (w *walk) duplicateCheck() *queue.DuplicateCheck {
 	case len(w.deferred) == 1 && w.deferred[0].before == start:
 		return w.deferred[0].x.check
 	}
-	seen := make(map[queue.ID]bool)
-	for _, id := range w.found(start, w.deferred[0].before) {
-		seen[id] = true
-	}
+	seen := xmaps.SetOf(w.found(start, w.deferred[0].before))
 	behind := make([][]queue.ID, len(w.deferred))
 	for i, d := range w.deferred {
 		end := w.progress()

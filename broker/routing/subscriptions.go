@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/jmstopic"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // JMS topics have two rules that bindings cannot express. A temporary topic reaches only its own subscriptions, and a subscription gets only
@@ -42,10 +43,7 @@ func (s *subscriptions) add(q *topology.Queue) {
 	if added.selector == nil && added.noLocal == "" {
 		return
 	}
-	if s.byQueue == nil {
-		s.byQueue = make(map[queue.ID]*subscription)
-	}
-	s.byQueue[q.ID] = new(added)
+	xmaps.Put(&s.byQueue, q.ID, new(added))
 }
 
 func (s *subscriptions) remove(id queue.ID) {

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Pattern decides whether a whole string matches.
@@ -98,10 +99,7 @@ func newWildcards(elements []rune, characters bool) *wildcards {
 		if c < utf8.RuneSelf {
 			p.ascii[c] = rows
 		} else {
-			if p.other == nil {
-				p.other = make(map[rune]uint16)
-			}
-			p.other[c] = rows
+			xmaps.Put(&p.other, c, rows)
 		}
 		rows++
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // registry maps object names to counters, and creates the counters on first use. The registry's size is bounded because Forget removes the
@@ -24,11 +26,8 @@ func (r *registry[K, V]) Of(name K) *V {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if v = r.of[name]; v == nil {
-		if r.of == nil {
-			r.of = make(map[K]*V)
-		}
 		v = new(V)
-		r.of[name] = v
+		xmaps.Put(&r.of, name, v)
 	}
 	return v
 }

@@ -23,6 +23,7 @@ var errCorrupt = errors.New("topology: corrupt encoding")
 type writer struct{ buf []byte }
 
 func (w *writer) byte(b byte)     { w.buf = append(w.buf, b) }
+func (w *writer) bool(b bool)     { w.buf = varint.AppendBool(w.buf, b) }
 func (w *writer) uint(n uint64)   { w.buf = binary.AppendUvarint(w.buf, n) }
 func (w *writer) fixed(n uint64)  { w.buf = binary.BigEndian.AppendUint64(w.buf, n) }
 func (w *writer) string(s string) { w.uint(uint64(len(s))); w.buf = append(w.buf, s...) }
@@ -34,14 +35,6 @@ func (w *writer) table(t Arguments) {
 	for _, k := range slices.Sorted(maps.Keys(t)) {
 		w.string(k)
 		w.value(t[k])
-	}
-}
-
-func (w *writer) bool(b bool) {
-	if b {
-		w.byte(1)
-	} else {
-		w.byte(0)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // policies holds a vhost's policies and each queue's effective policies. Package policy interprets them.
@@ -42,10 +44,7 @@ func (p *policies) add(operator bool, one *policy.Policy) bool {
 	if r.byName[one.Name] != nil {
 		return false
 	}
-	if r.byName == nil {
-		r.byName = make(map[string]*policy.Policy)
-	}
-	r.byName[one.Name] = one
+	xmaps.Put(&r.byName, one.Name, one)
 	return true
 }
 
@@ -57,11 +56,7 @@ func (p *policies) rank(level uint64) {
 }
 
 func (r *rules) sorted() []*policy.Policy {
-	list := make([]*policy.Policy, 0, len(r.byName))
-	for _, name := range slices.Sorted(maps.Keys(r.byName)) {
-		list = append(list, r.byName[name])
-	}
-	return list
+	return xslices.Map(slices.Sorted(maps.Keys(r.byName)), func(name string) *policy.Policy { return r.byName[name] })
 }
 
 // ofQueue matches a queue against all policies.

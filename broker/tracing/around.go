@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -63,9 +64,7 @@ func (p publisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message,
 
 func beginPublish(from parent, to []queue.ID, m *queue.Message) *trace.Span {
 	exchange := m.Exchange
-	if exchange == "" {
-		exchange = "amq.default"
-	}
+	exchange = cmp.Or(exchange, "amq.default")
 	return begin(from, "publish "+exchange, trace.Span_SPAN_KIND_SERVER,
 		text("messaging.operation.name", "publish"), text("messaging.destination.name", exchange),
 		text("messaging.rabbitmq.destination.routing_key", m.RoutingKey),

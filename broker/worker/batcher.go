@@ -54,10 +54,7 @@ func (b *batcher) apply(ctx context.Context, c workerstate.Command) error {
 // run sends batches until ctx ends, then fails the remaining commands.
 func (b *batcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		select {
-		case <-b.wake:
-		case <-ctx.Done():
-		}
+		wait.On(ctx, b.wake)
 		for next := b.take(); len(next) > 0; next = b.take() {
 			b.send(ctx, next)
 		}

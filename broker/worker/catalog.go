@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // upstreamSetComponent is the component of the parameters that define sets of federation upstreams.
@@ -125,7 +126,7 @@ func (c *catalog) read(use func(*listing)) {
 			}
 			for vhost := range o.parameters {
 				for _, s := range slices.AppendSeq(c.compareParameters(t, vhost), maps.Keys(c.unverified[vhost])) {
-					add(&o.scopes, s)
+					xmaps.Put(&o.scopes, s, true)
 				}
 				delete(c.unverified, vhost)
 			}
@@ -142,7 +143,7 @@ func (c *catalog) read(use func(*listing)) {
 
 func (c *catalog) noteUnverified(s scope) {
 	noted := c.unverified[s.VHost]
-	if add(&noted, s); len(noted) > maxExamined {
+	if xmaps.Put(&noted, s, true); len(noted) > maxExamined {
 		noted = scopes{vhostScope(Shovel, s.VHost): true, vhostScope(Federation, s.VHost): true}
 	}
 	c.unverified[s.VHost] = noted

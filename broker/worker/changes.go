@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/linkscope"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxExamined is the most changes that are treated one by one. Beyond it, listing all links of the virtual host is cheaper.
@@ -78,12 +79,12 @@ func (c *changeTracker) record(changes []topology.Change) (relevant bool) {
 		case topology.VHostRemoved:
 			if c.linked[change.VHost] {
 				relevant = c.parametersChanged(change.VHost)
-				add(&c.outdated.scopes, vhostScope(Federation, change.VHost)) // a standby may get the same parameters back at once
+				xmaps.Put(&c.outdated.scopes, vhostScope(Federation, change.VHost), true) // a standby may get the same parameters back at once
 				delete(c.linked, change.VHost)
 			}
 		case topology.PoliciesChanged:
 			if c.linked[change.VHost] {
-				add(&c.outdated.scopes, vhostScope(Federation, change.VHost))
+				xmaps.Put(&c.outdated.scopes, vhostScope(Federation, change.VHost), true)
 				relevant = true
 			}
 		case topology.QueueAdded, topology.QueueRemoved, topology.QueueChanged, topology.ExchangeAdded, topology.ExchangeRemoved:
@@ -91,13 +92,6 @@ func (c *changeTracker) record(changes []topology.Change) (relevant bool) {
 		}
 	}
 	return relevant
-}
-
-func add[S ~map[K]bool, K comparable](set *S, key K) {
-	if *set == nil {
-		*set = make(S)
-	}
-	(*set)[key] = true
 }
 
 func isLink(p topology.Parameter) bool { return topology.IsLink(p.Component) }
@@ -108,7 +102,7 @@ func (c *changeTracker) reset() {
 		c.clusterName = t.ClusterName("")
 		for _, p := range t.Parameters() {
 			if isLink(p) {
-				add(&c.linked, p.VHost)
+				xmaps.Put(&c.linked, p.VHost, true)
 			}
 		}
 	})
@@ -120,8 +114,8 @@ func (c *changeTracker) parametersChanged(vhost string) (relevant bool) {
 			c.clusterName, c.outdated.all, relevant = name, true, t.HasLinks()
 		}
 		if c.linked[vhost] || (vhost != "" && t.HasLinks() && slices.ContainsFunc(t.ParametersIn(vhost), isLink)) {
-			add(&c.linked, vhost)
-			add(&c.outdated.parameters, vhost)
+			xmaps.Put(&c.linked, vhost, true)
+			xmaps.Put(&c.outdated.parameters, vhost, true)
 			relevant = true
 		}
 	})
@@ -149,7 +143,7 @@ func (c *changeTracker) resourceChanged(change *topology.Change, many bool) (rel
 		s.Resource = ""
 	}
 	if relevant {
-		add(&c.outdated.scopes, scope{Federation, s})
+		xmaps.Put(&c.outdated.scopes, scope{Federation, s}, true)
 	}
 	return relevant
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -60,9 +61,7 @@ type Supervisor struct {
 
 // New returns a supervisor that watches the definitions. No worker starts until Run is called.
 func New(cfg Config) *Supervisor {
-	if cfg.Closed == nil {
-		cfg.Closed = func() string { return "" }
-	}
+	defaults.Set(&cfg.Closed, func() string { return "" })
 	s := &Supervisor{
 		cfg:       cfg,
 		catalog:   newCatalog(cfg.Definitions, cfg.Providers),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -121,30 +122,14 @@ func New(cfg Config) (*Alarms, error) {
 	if cfg.DiskFreeLimit == (Limit{}) {
 		cfg.DiskFreeLimit = DefaultDiskFreeLimit
 	}
-	if cfg.Tell == nil {
-		cfg.Tell = func(Kind) {}
-	}
-	if cfg.MemoryLimit == nil {
-		cfg.MemoryLimit = func(uint64) {}
-	}
-	if cfg.MemoryTarget == nil {
-		cfg.MemoryTarget = func(uint64) {}
-	}
-	if cfg.DiskShortage == nil {
-		cfg.DiskShortage = func() string { return "" }
-	}
-	if cfg.ClusterAlarm == nil {
-		cfg.ClusterAlarm = func() string { return "" }
-	}
-	if cfg.QueueAlarm == nil {
-		cfg.QueueAlarm = func() map[queue.ID]string { return nil }
-	}
-	if cfg.InFlight == nil {
-		cfg.InFlight = func() uint64 { return 0 }
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	defaults.Set(&cfg.Tell, func(Kind) {})
+	defaults.Set(&cfg.MemoryLimit, func(uint64) {})
+	defaults.Set(&cfg.MemoryTarget, func(uint64) {})
+	defaults.Set(&cfg.DiskShortage, func() string { return "" })
+	defaults.Set(&cfg.ClusterAlarm, func() string { return "" })
+	defaults.Set(&cfg.QueueAlarm, func() map[queue.ID]string { return nil })
+	defaults.Set(&cfg.InFlight, func() uint64 { return 0 })
+	defaults.Set(&cfg.Logger, slog.Default())
 	return &Alarms{
 		cfg:       cfg,
 		allowance: inFlightAllowance{measure: cfg.InFlight, setTarget: cfg.MemoryTarget},

@@ -41,6 +41,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -156,11 +157,7 @@ func byGroup(queues []*topology.Queue) map[uint64][]*topology.Queue {
 }
 
 func idsOf(queues []*topology.Queue) []queue.ID {
-	ids := make([]queue.ID, len(queues))
-	for i, q := range queues {
-		ids[i] = q.ID
-	}
-	return ids
+	return xslices.Map(queues, func(q *topology.Queue) queue.ID { return q.ID })
 }
 
 // inEach runs a step for all groups concurrently. If any groups fail, it returns the error for the lowest group ID.

@@ -121,12 +121,7 @@ func (src *localSource) holdUntilEnd(alarmed bool) {
 	defer src.capture.Release()
 	poll := time.NewTicker(alarmPoll)
 	defer poll.Stop()
-	for {
-		select {
-		case <-src.ctx.Done():
-			return
-		case <-poll.C:
-		}
+	for wait.On(src.ctx, poll.C) {
 		before := alarmed
 		if alarmed = src.service.cfg.DiskAlarm(); alarmed && !before {
 			src.cancel(errDiskAlarm)

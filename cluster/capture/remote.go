@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -65,11 +66,7 @@ func (s *Service) startRemote(ctx context.Context, node string, group uint64, qu
 }
 
 func convert[To, From ~uint64](from []From) []To {
-	to := make([]To, len(from))
-	for i, v := range from {
-		to[i] = To(v)
-	}
-	return to
+	return xslices.Map(from, func(v From) To { return To(v) })
 }
 
 // incompleteStatus is errIncomplete for another node. It has a code in its details, because peer admission uses the same gRPC code.

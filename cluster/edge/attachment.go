@@ -112,10 +112,8 @@ func (a *attachment) run(ctx context.Context) {
 		busy := a.busy()
 		a.mu.Unlock()
 		if !busy {
-			select {
-			case <-ctx.Done():
+			if !wait.On(ctx, a.wake) {
 				return
-			case <-a.wake:
 			}
 			tries = 0
 			continue

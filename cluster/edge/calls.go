@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -76,10 +77,7 @@ func (e *Edge) ReviseAll(ctx context.Context, t Target, list []queue.Revise) err
 	if len(list) == 0 {
 		return nil
 	}
-	commands := make([]queue.Command, len(list))
-	for i, c := range list {
-		commands[i] = c.Command()
-	}
+	commands := xslices.Map(list, queue.Revise.Command)
 	_, err := e.callTarget(ctx, t, list[0].Queue, &pb.CallRequest{Call: &pb.CallRequest_Configure{Configure: queue.EncodeCommands(commands...)}})
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -63,10 +64,8 @@ func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 	if flags&flagExtensions != 0 {
 		dst = protowire.AppendBytes(dst, d.Message.Extensions)
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(d.Message.Exchange)))
-	dst = append(dst, d.Message.Exchange...)
-	dst = binary.AppendUvarint(dst, uint64(len(d.Message.RoutingKey)))
-	dst = append(dst, d.Message.RoutingKey...)
+	dst = varint.AppendString(dst, d.Message.Exchange)
+	dst = varint.AppendString(dst, d.Message.RoutingKey)
 	dst = binary.AppendUvarint(dst, uint64(len(d.Message.Properties)))
 	dst = append(dst, d.Message.Properties...)
 	return binary.AppendUvarint(dst, uint64(len(d.Message.Body)))
@@ -184,19 +183,11 @@ func fromOutcome(o *pb.Outcome) error {
 }
 
 func toSpans(rs []leader.Span) []*pb.Span {
-	list := make([]*pb.Span, len(rs))
-	for i, r := range rs {
-		list[i] = &pb.Span{First: r.First, Last: r.Last, Returned: r.Returned}
-	}
-	return list
+	return xslices.Map(rs, func(r leader.Span) *pb.Span { return &pb.Span{First: r.First, Last: r.Last, Returned: r.Returned} })
 }
 
 func fromSpans(rs []*pb.Span) []leader.Span {
-	list := make([]leader.Span, len(rs))
-	for i, r := range rs {
-		list[i] = leader.Span{First: r.First, Last: r.Last, Returned: r.Returned}
-	}
-	return list
+	return xslices.Map(rs, func(r *pb.Span) leader.Span { return leader.Span{First: r.First, Last: r.Last, Returned: r.Returned} })
 }
 
 // refinedAnswer returns the wire code of an outcome that older releases do not know, or 0 if they know it. The code is sent along with
@@ -233,9 +224,7 @@ func toConsumer(c leader.Consumer) *pb.Consumer {
 			p.StreamFilter.Values = append(p.StreamFilter.Values, []byte(v))
 		}
 	}
-	if !c.Since.IsZero() {
-		p.Since = c.Since.UnixNano()
-	}
+	p.Since = toTime(c.Since)
 	p.From, p.FromSeq = uint32(c.Start.From), c.Start.Seq
 	if c.Start.From == leader.FromTime {
 		p.FromTime = c.Start.At.UnixNano()
@@ -254,9 +243,7 @@ func fromConsumer(c *pb.Consumer) leader.Consumer {
 			l.StreamFilter.Values = append(l.StreamFilter.Values, string(v))
 		}
 	}
-	if since := c.GetSince(); since != 0 {
-		l.Since = time.Unix(0, since)
-	}
+	l.Since = fromTime(c.GetSince())
 	l.Start = leader.Start{From: leader.From(c.GetFrom()), Seq: c.GetFromSeq()}
 	if l.Start.From == leader.FromTime {
 		l.Start.At = time.Unix(0, c.GetFromTime())

@@ -99,9 +99,7 @@ func (c Config) withDefaults() Config {
 		c.UnconfirmedBytes = 16 << 20
 	}
 	c.PublishTimeout = cmp.Or(c.PublishTimeout, 30*time.Second)
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return c
 }
 
@@ -192,12 +190,7 @@ const followEvery = 400 * time.Millisecond
 // follow periodically closes links to former leaders, and ends the sessions and attachments for transient queues on dead nodes. It polls
 // because no event is reliable: a node can fail without closing its connections, and a new leader's announcement can be lost.
 func (e *Edge) follow(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.Next(followEvery):
-		}
+	for wait.On(ctx, tick.Next(followEvery)) {
 		e.checkDeletions()
 		e.endGone()
 		e.expirePublishes()

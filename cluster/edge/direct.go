@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
 	"github.com/warrenmq/warren/internal/broker/consume"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -46,12 +47,8 @@ func (e *Edge) newStreams() *streamread.Streams {
 		Self: e.cfg.Self.Node, Replica: e.cfg.Streams.Replica, Replicas: e.cfg.Replicas, Memory: e.cfg.Memory, VHostOf: e.cfg.VHostOf,
 		Conn: func(node string) (*grpc.ClientConn, error) { return e.cfg.Conns.Conn(node) }, Go: e.spawn, Logger: e.logger,
 	}
-	if cfg.Replica == nil {
-		cfg.Replica = func(uint64) (StreamReplica, bool) { return nil, false }
-	}
-	if cfg.VHostOf == nil {
-		cfg.VHostOf = func(queue.ID) string { return "" }
-	}
+	defaults.Set(&cfg.Replica, func(uint64) (StreamReplica, bool) { return nil, false })
+	defaults.Set(&cfg.VHostOf, func(queue.ID) string { return "" })
 	return streamread.New(cfg)
 }
 

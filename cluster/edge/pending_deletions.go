@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -113,13 +114,10 @@ func (d *pendingDeletions) stayed(id queue.ID, before time.Time) {
 	}
 }
 
-func (d *pendingDeletions) list() (ids []queue.ID) {
+func (d *pendingDeletions) list() []queue.ID {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for id := range d.queues {
-		ids = append(ids, id)
-	}
-	return ids
+	return slices.Collect(maps.Keys(d.queues))
 }
 
 // PublishedToDeletedQueues returns the number of messages dropped because the destination queue was deleted after routing.

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -12,10 +13,7 @@ import (
 // lost its majority would wait forever.
 func (e *Edge) expirePublishes() {
 	e.mu.RLock()
-	sessions := make([]*session, 0, len(e.sessions))
-	for _, s := range e.sessions {
-		sessions = append(sessions, s)
-	}
+	sessions := slices.Collect(maps.Values(e.sessions))
 	e.mu.RUnlock()
 	before := time.Now().Add(-e.cfg.PublishTimeout)
 	for _, s := range sessions {

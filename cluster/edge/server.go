@@ -251,12 +251,7 @@ func newOutbox[T any](ctx context.Context, fail func(), send func(T) error) *out
 	o := &outbox[T]{ready: make(chan struct{}, 1), done: make(chan struct{})}
 	go func() {
 		defer close(o.done)
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-o.ready:
-			}
+		for wait.On(ctx, o.ready) {
 			o.mu.Lock()
 			items := o.items
 			o.items = nil

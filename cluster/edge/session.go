@@ -277,10 +277,8 @@ func (s *session) waitForWork(ctx context.Context) bool {
 		if work {
 			return true
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.On(ctx, s.wake) {
 			return false
-		case <-s.wake:
 		}
 	}
 }

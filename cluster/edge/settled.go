@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Settled waits until the queue's leader has committed and applied all settlements made so far. It also returns if the
@@ -21,9 +22,7 @@ func (h *Subscription) Settled(ctx context.Context) error {
 		s.hurry()
 		progress := s.a.progressing()
 		s.a.mu.Unlock()
-		select {
-		case <-progress:
-		case <-ctx.Done():
+		if !wait.On(ctx, progress) {
 			return errors.Join(leader.ErrUnavailable, ctx.Err())
 		}
 	}

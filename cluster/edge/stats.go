@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // PublishStats holds statistics for the publishes from this node to one leader node. The leader may be local.
@@ -25,13 +27,7 @@ type nodeStats struct{ messages, batches, waited atomic.Uint64 }
 func (w *publishStats) forNode(node string) *nodeStats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.to == nil {
-		w.to = make(map[string]*nodeStats)
-	}
-	if w.to[node] == nil {
-		w.to[node] = &nodeStats{}
-	}
-	return w.to[node]
+	return xmaps.GetOrNew(&w.to, node)
 }
 
 // record counts a batch whose response has arrived.

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -22,9 +23,7 @@ func (e *Edge) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (
 	if !e.readsReplicas() {
 		return nil, errors.Join(leader.ErrUnavailable, errNoDirectRead)
 	}
-	if c.Start.From == 0 {
-		c.Start.From = leader.FromNext
-	}
+	c.Start.From = cmp.Or(c.Start.From, leader.FromNext)
 	var sink consume.NoDeliveries // the reader learns of its stream's deletion through its cursor
 	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start, SeekLater: c.SeekLater}, inflight.Unlimited, sink)
 	if err != nil {

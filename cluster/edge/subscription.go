@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/broker/consume"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Deliveries receives a subscription's messages. Deliver is called by one goroutine at a time, in order, and must not
@@ -224,10 +225,8 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 	s.hurry()
 	s.a.queue(s, true)
 	s.a.mu.Unlock()
-	select {
-	case <-s.ended:
+	if wait.On(ctx, s.ended) {
 		return nil
-	case <-ctx.Done():
 	}
 	s.lockEvents()
 	defer s.a.events.Unlock()
@@ -275,9 +274,7 @@ func (h *Subscription) Released(ctx context.Context) error {
 		}
 		progress := a.progressing()
 		a.mu.Unlock()
-		select {
-		case <-progress:
-		case <-ctx.Done():
+		if !wait.On(ctx, progress) {
 			return errors.Join(leader.ErrUnavailable, ctx.Err())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // heldDelivery is one settlement in a transaction. All of its deliveries share a subscription and a requeue count.
@@ -91,9 +92,7 @@ func (s *subscription) awaitDeletion(ctx context.Context) bool {
 		if known {
 			return held
 		}
-		select {
-		case <-progress:
-		case <-ctx.Done():
+		if !wait.On(ctx, progress) {
 			return false
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -93,10 +94,7 @@ func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() 
 		defer ticker.Stop()
 		for ctx.Err() == nil {
 			f()
-			select {
-			case <-ticker.C:
-			case <-ctx.Done():
-			}
+			wait.On(ctx, ticker.C)
 		}
 	}).Stop
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -225,12 +226,10 @@ func (c *Capture) Payload(index uint64) ([]byte, error) {
 	if c.group.repairer.await(index, err) {
 		payload, err = c.hold.Payload(index)
 	}
-	select {
-	case <-c.group.closed: // a closed replica's log may have been replaced, so index could now refer to a different entry
+	if wait.Closed(c.group.closed) { // a closed replica's log may have been replaced, so index could now refer to a different entry
 		return nil, errReplicaStopped
-	default:
-		return payload, err
 	}
+	return payload, err
 }
 
 // ReadSegment appends about maxBytes of a captured segment to into, starting at a sequence number. Retention does not affect it. If the
@@ -286,12 +285,10 @@ func (g *Group) AwaitDecisionPause(ctx context.Context) error {
 	if ended == nil {
 		return nil
 	}
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
+	if !wait.On(ctx, ended) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // PauseDecisions delays commits of multi-part transactions until Resume is called or limit elapses.

@@ -165,10 +165,7 @@ func (h *Host) fail(group uint64, err error) {
 // stopForDisk ends Run with err.
 func (h *Host) stopForDisk(err error) {
 	h.failing.Store(true)
-	select {
-	case h.failed <- err:
-	default: // Run is already stopping
-	}
+	wait.TrySend(h.failed, err) // Run is already stopping
 }
 
 // failureStopTimeout limits the wait for groups to stop after a disk failure. The limit is needed because the disk may hang.

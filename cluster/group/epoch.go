@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // A group that has permanently lost its majority needs a forced recovery. The group restarts from one replica, the "recovery source". If no
@@ -126,10 +127,7 @@ func (g *Group) beginEpoch(epoch RecoveryEpoch, snapshots raft.SnapshotStore) er
 	if err := g.awaitSettlement(lostSettled); err != nil {
 		return err
 	}
-	var commands []queue.Command
-	for _, id := range g.host.cfg.Queues(g.id) {
-		commands = append(commands, queue.Renew{Queue: id, Life: epoch.Number})
-	}
+	commands := xslices.Map(g.host.cfg.Queues(g.id), func(id queue.ID) queue.Command { return queue.Renew{Queue: id, Life: epoch.Number} })
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(g.host.cfg.Self), Address: raft.ServerAddress(g.host.cfg.Self)}
 	term, now := peer.FirstTerm(epoch.Number), g.host.cfg.Clock.Now()
 	if err := g.stable.SetUint64(keyTerm, term); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/defaults"
 )
 
 // Entries is a group's part of the shared log. See log.Group for the meaning of its methods.
@@ -179,27 +180,13 @@ func NewHost(cfg Config) (*Host, error) {
 		return nil, err
 	}
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, time.Second)
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
-	if cfg.Resign == nil {
-		cfg.Resign = func(context.Context, uint64) func() { return func() {} }
-	}
-	if cfg.Preferred == nil {
-		cfg.Preferred = func(uint64) string { return "" }
-	}
-	if cfg.Yields == nil {
-		cfg.Yields = func(string) bool { return false }
-	}
-	if cfg.Slow == nil {
-		cfg.Slow = func(string) bool { return false }
-	}
-	if cfg.LowDisk == nil {
-		cfg.LowDisk = func() bool { return false }
-	}
-	if cfg.Flapping == nil {
-		cfg.Flapping = func(string) bool { return false }
-	}
+	defaults.Set(&cfg.Logger, slog.Default())
+	defaults.Set(&cfg.Resign, func(context.Context, uint64) func() { return func() {} })
+	defaults.Set(&cfg.Preferred, func(uint64) string { return "" })
+	defaults.Set(&cfg.Yields, func(string) bool { return false })
+	defaults.Set(&cfg.Slow, func(string) bool { return false })
+	defaults.Set(&cfg.LowDisk, func() bool { return false })
+	defaults.Set(&cfg.Flapping, func(string) bool { return false })
 	if cfg.Replicas == nil || cfg.Expel == nil {
 		cfg.Replicas = func(uint64) []string { return nil }
 	}
@@ -207,9 +194,7 @@ func NewHost(cfg Config) (*Host, error) {
 		cfg.Life = func(uint64) RecoveryEpoch { return RecoveryEpoch{} }
 		cfg.Queues = func(uint64) []queue.ID { return nil }
 	}
-	if cfg.Wipe == nil {
-		cfg.Wipe = func(uint64) error { return errCannotWipe }
-	}
+	defaults.Set(&cfg.Wipe, func(uint64) error { return errCannotWipe })
 	cfg.SnapshotLimits = cfg.SnapshotLimits.withDefaults()
 	h := &Host{
 		cfg: cfg, logger: cfg.Logger,

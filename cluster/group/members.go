@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -89,10 +90,7 @@ func (h *Host) Transfer(group uint64, to string) {
 
 // requestTransfer asks Group.rebalance to transfer leadership to the given node, or to the preferred node if "to" is empty.
 func (g *Group) requestTransfer(to string) {
-	select {
-	case g.transferRequests <- to:
-	default: // a request is already waiting
-	}
+	wait.TrySend(g.transferRequests, to) // a request is already waiting
 }
 
 // transferCandidates returns the nodes that this leader may hand leadership to when rebalancing. Normally that is only the preferred node.

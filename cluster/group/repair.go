@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -139,12 +140,7 @@ func (r *repairer) await(index uint64, err error) bool {
 }
 
 func (r *repairer) find(index uint64) *log.CorruptRecord {
-	for _, record := range r.group.entries.CorruptRecords() {
-		if record.Index() == index {
-			return record
-		}
-	}
-	return nil
+	return xslices.Find(r.group.entries.CorruptRecords(), func(record *log.CorruptRecord) bool { return record.Index() == index })
 }
 
 var (

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // SnapshotLimits control how often snapshots are taken, and how much of the log is kept for lagging followers. Zero
@@ -117,10 +118,7 @@ type hold struct {
 func (h *holds) begin(serverID string, index uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.byServer == nil {
-		h.byServer = make(map[string]hold)
-	}
-	h.byServer[serverID] = hold{index: index}
+	xmaps.Put(&h.byServer, serverID, hold{index: index})
 }
 
 func (h *holds) end(serverID string, sent bool) {

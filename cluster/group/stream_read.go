@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamarchive"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 var (
@@ -238,10 +239,8 @@ func (g *Group) streamLocked(id queue.ID) (*queue.Queue, error) {
 
 // checkServes fails if the replica is closed, or if a forced recovery has made its messages invalid.
 func (g *Group) checkServes() error {
-	select {
-	case <-g.closed:
+	if wait.Closed(g.closed) {
 		return g.cannotServe(errReplicaStopped)
-	default:
 	}
 	if !g.Lives() {
 		return g.cannotServe(errStaleEpoch)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 	"github.com/warrenmq/warren/cluster/log/stall"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -66,18 +67,10 @@ func (c Config) withDefaults() Config {
 	c.StallTimeout = cmp.Or(c.StallTimeout, stall.DefaultTimeout)
 	c.ReclaimBytes = cmp.Or(c.ReclaimBytes, 64<<20)
 	c.ScrubBytes = cmp.Or(c.ScrubBytes, 4<<20)
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
-	if c.OnCorrupt == nil {
-		c.OnCorrupt = func(uint64, error) {}
-	}
-	if c.OnFull == nil {
-		c.OnFull = func() {}
-	}
-	if c.Spare == nil {
-		c.Spare = func(uint64) bool { return true }
-	}
+	defaults.Set(&c.Logger, slog.Default())
+	defaults.Set(&c.OnCorrupt, func(uint64, error) {})
+	defaults.Set(&c.OnFull, func() {})
+	defaults.Set(&c.Spare, func(uint64) bool { return true })
 	return c
 }
 

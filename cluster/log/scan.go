@@ -249,12 +249,7 @@ func (s *scan) cut() bool {
 
 // corrupt reports whether the scan still has a bad item, or part of the segment is missing.
 func (s *scan) corrupt() bool {
-	for _, it := range s.items {
-		if it.state != intact {
-			return true
-		}
-	}
-	return s.short || s.end < s.bound()
+	return slices.ContainsFunc(s.items, func(it item) bool { return it.state != intact }) || s.short || s.end < s.bound()
 }
 
 // stretch is a byte range of a file.

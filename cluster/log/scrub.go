@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -35,12 +36,7 @@ func (s *scrubber) run(ctx context.Context) {
 	s.pace = pace{ctx: ctx, rate: s.l.cfg.ScrubBytes}
 	poll := time.NewTicker(scrubPollInterval)
 	defer poll.Stop()
-	for {
-		select {
-		case <-poll.C:
-		case <-ctx.Done():
-			return
-		}
+	for wait.On(ctx, poll.C) {
 		for seg := s.due(); seg != nil && ctx.Err() == nil; seg = s.due() {
 			s.check(ctx, seg)
 		}

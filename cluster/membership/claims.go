@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -86,12 +87,7 @@ func (c claimer) run(ctx context.Context) {
 		}
 	})
 	var probing sync.Map // addresses with a probe in progress; an unreachable host must not delay the others
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.Next(ClaimInterval):
-		}
+	for wait.On(ctx, tick.Next(ClaimInterval)) {
 		for _, member := range c.m.cfg.Missing() {
 			if member.Addr == "" {
 				continue

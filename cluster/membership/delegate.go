@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // delegate implements memberlist's callbacks. Most of them run under memberlist's lock, so they must not call back into memberlist, which
@@ -16,14 +18,6 @@ type delegate struct {
 	superseded func(reason string) // may be nil
 	outsiders  chan<- Member
 	claims     chan<- Claim
-}
-
-// offer sends v unless the channel is full. It suits values that are reported repeatedly.
-func offer[T any](to chan<- T, v T) {
-	select {
-	case to <- v:
-	default:
-	}
 }
 
 var (
@@ -59,7 +53,7 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 		return m, fmt.Errorf("%s%q: %w", refusalMark, n.Name, err)
 	}
 	if own := d.table.me().ClusterID; own != "" && m.ClusterID != own {
-		offer(d.outsiders, m)
+		wait.TrySend(d.outsiders, m) // a dropped value is reported again
 	}
 	if why := d.table.check(m); why != nil {
 		d.log.refused(why)
@@ -195,7 +189,7 @@ func (d *delegate) NotifyMsg(b []byte) {
 		if err != nil {
 			d.log.warn("invalid claim", "dropped an invalid gossip message", "error", err)
 		} else if self := d.table.me(); claim.To == self.ID && claim.ClusterID != self.ClusterID && claim.Replaces(self.ID) {
-			offer(d.claims, claim)
+			wait.TrySend(d.claims, claim) // a dropped value is reported again
 		}
 	}
 }

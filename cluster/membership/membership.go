@@ -19,6 +19,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,9 +56,7 @@ type Membership struct {
 
 // New validates the configuration and returns a Membership. Gossip starts with Run.
 func New(cfg Config) (*Membership, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("membership: %w", err)
 	}
@@ -141,12 +140,7 @@ func (m *Membership) create(ctx, streams context.Context) (*memberlist.Memberlis
 
 // announcements broadcasts this node's metadata whenever it changes.
 func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberlist) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.announce:
-		}
+	for wait.On(ctx, m.announce) {
 		if err := list.UpdateNode(announceTimeout); err != nil {
 			m.cfg.Logger.Debug("announcing this node's updated metadata to the other nodes is taking longer than expected", "error", err)
 		}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -85,11 +87,7 @@ func (r *throttledLog) due(key string) bool {
 	defer r.mu.Unlock()
 	now := time.Now()
 	if len(r.last) >= maxThrottledKeys {
-		for k, at := range r.last {
-			if now.Sub(at) >= repeatAfter {
-				delete(r.last, k)
-			}
-		}
+		maps.DeleteFunc(r.last, func(_ string, at time.Time) bool { return now.Sub(at) >= repeatAfter })
 	}
 	if _, known := r.last[key]; !known && len(r.last) >= maxThrottledKeys {
 		key = overflowNote
@@ -140,12 +138,7 @@ func wrongSecret(text string) bool {
 	if strings.Contains(text, emptyStream) {
 		return false
 	}
-	for _, part := range notOurs {
-		if strings.Contains(text, part) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(notOurs[:], func(part string) bool { return strings.Contains(text, part) })
 }
 
 // Write logs one line of the form "[LEVEL] memberlist: text".

@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -107,10 +108,7 @@ func (m *Membership) resolveSeed(ctx context.Context, seed string) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	addrs := make([]string, len(ips))
-	for i, ip := range ips {
-		addrs[i] = net.JoinHostPort(ip.String(), port)
-	}
+	addrs := xslices.Map(ips, func(ip netip.Addr) string { return net.JoinHostPort(ip.String(), port) })
 	return addrs, nil
 }
 

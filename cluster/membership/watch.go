@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // EventKind is the type of a membership change.
@@ -63,12 +65,7 @@ func (m *Membership) Watch(listener func(Event)) (stop func()) {
 
 // dispatch notifies the watchers until ctx ends.
 func (m *Membership) dispatch(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.table.changed:
-		}
+	for wait.On(ctx, m.table.changed) {
 		now := m.table.others()
 		for _, w := range m.watching() {
 			w.notify(now)

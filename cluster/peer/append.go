@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -81,12 +82,7 @@ func (t *Transport) awaitPeer(id raft.ServerID, term uint64) bool {
 	if f.Error() != nil {
 		return false
 	}
-	for _, s := range f.Configuration().Servers {
-		if s.ID == id {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
 func (t *Transport) appendOnce(id raft.ServerID, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {

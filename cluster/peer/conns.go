@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -88,9 +89,7 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Dial == nil {
 		dialer := &net.Dialer{Timeout: connectTimeout, ControlContext: tcpsock.Control}
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {

@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Raft needs only the connections that a leader opens, but clients' requests reach it over the connections that the other nodes open. A
@@ -54,12 +56,8 @@ func (t *Transport) justDeposed() bool {
 	if _, until := t.lease.read(); r == nil || time.Since(until) >= campaignDelay {
 		return false
 	}
-	voters, others := t.voters(r), 0
-	for _, id := range voters {
-		if time.Since(t.Progress(id).At) < 2*campaignDelay {
-			others++
-		}
-	}
+	voters := t.voters(r)
+	others := xslices.Count(voters, func(id string) bool { return time.Since(t.Progress(id).At) < 2*campaignDelay })
 	return others > len(voters)/2
 }
 

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -45,12 +46,10 @@ func (cs *Conns) Fence(reason string) {
 
 // AwaitFenced returns ErrFenced when this process must stop, or nil when ctx ends.
 func (cs *Conns) AwaitFenced(ctx context.Context) error {
-	select {
-	case <-cs.fence.done:
+	if wait.On(ctx, cs.fence.done) {
 		return cs.fence.cause
-	case <-ctx.Done():
-		return nil
 	}
+	return nil
 }
 
 // fencing returns a refusal error that instructs the calling process to stop.

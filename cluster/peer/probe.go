@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/internal/nodepb"
 	"github.com/warrenmq/warren/internal/tcpsock"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // probeBytes is the data that a probe sends in each direction. It fills several jumbo frames, so that a probe is no easier for the
@@ -51,10 +52,7 @@ func (c *conn) connect(ctx context.Context, path string) (_ *sideConn, err error
 	defer cancel()
 	failed := make(chan error, 1)
 	fail := func(err error) {
-		select {
-		case failed <- err:
-		default:
-		}
+		wait.TrySend(failed, err)
 	}
 	side := new(sideConn)
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {

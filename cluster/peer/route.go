@@ -166,11 +166,9 @@ func (r *router) probeDirect(ctx context.Context) {
 func (r *router) untilTrouble(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
-		select {
-		case <-r.link.trouble:
+		if wait.On(ctx, r.link.trouble) {
 			wait.Signal(r.link.trouble)
 			cancel()
-		case <-ctx.Done():
 		}
 	}()
 	return ctx, cancel

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/revert"
 )
 
@@ -81,12 +82,8 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.Open == nil {
-		cfg.Open = func(string) bool { return false }
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	defaults.Set(&cfg.Open, func(string) bool { return false })
+	defaults.Set(&cfg.Logger, slog.Default())
 	s := &Server{
 		notices: newNotices(cfg.Logger), tunnels: newTunnelListener(),
 		admission: &admission{

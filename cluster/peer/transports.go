@@ -13,8 +13,10 @@ import (
 
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -85,21 +87,11 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	if cfg.SnapshotRate < 1 {
 		cfg.SnapshotRate = 128 << 20
 	}
-	if cfg.Alarms == nil {
-		cfg.Alarms = func(string, uint32) {}
-	}
-	if cfg.Lineage == nil {
-		cfg.Lineage = func(uint64, lineage.Point) (lineage.Point, bool) { return lineage.Point{}, true }
-	}
-	if cfg.Diverged == nil {
-		cfg.Diverged = func(uint64) {}
-	}
-	if cfg.Replacing == nil {
-		cfg.Replacing = func(uint64, uint64) error { return nil }
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	defaults.Set(&cfg.Alarms, func(string, uint32) {})
+	defaults.Set(&cfg.Lineage, func(uint64, lineage.Point) (lineage.Point, bool) { return lineage.Point{}, true })
+	defaults.Set(&cfg.Diverged, func(uint64) {})
+	defaults.Set(&cfg.Replacing, func(uint64, uint64) error { return nil })
+	defaults.Set(&cfg.Logger, slog.Default())
 	ts := &Transports{
 		cfg: cfg, started: time.Now(),
 		loading: overdraft.NewGate(cfg.Memory), receiving: overdraft.NewGate(cfg.Memory), ingesting: overdraft.NewGate(cfg.Memory),
@@ -110,10 +102,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	pb.RegisterRaftServer(server, demoteService{ts})
 	cfg.Conns.serve(server)
 	failOver := func(serverID string) {
-		select {
-		case ts.dead <- serverID:
-		default: // the channel is full because many nodes died at once; rely on election timeouts
-		}
+		wait.TrySend(ts.dead, serverID) // the channel is full because many nodes died at once; rely on election timeouts
 	}
 	cfg.Conns.watchSuspect(failOver)
 	cfg.Conns.WatchDead(failOver)

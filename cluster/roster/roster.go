@@ -9,6 +9,7 @@
 package roster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/unresponsive"
+	"github.com/warrenmq/warren/internal/xmaps"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -84,9 +86,7 @@ func New(cfg Config) (*Roster, error) {
 	if cfg.Conns == nil || cfg.Others == nil || cfg.Limits == nil || cfg.Local == nil {
 		return nil, errors.New("roster: Conns, Others, Limits and Local are required")
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	return &Roster{cfg: cfg, vhosts: make(map[string]int), users: make(map[string]int)}, nil
 }
 
@@ -117,15 +117,8 @@ func refused(format string, args ...any) error {
 func (r *Roster) count(vhost, user string, n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	add(r.vhosts, vhost, n)
-	add(r.users, user, n)
-}
-
-func add(counts map[string]int, name string, n int) {
-	counts[name] += n
-	if counts[name] == 0 {
-		delete(counts, name)
-	}
+	xmaps.Add(&r.vhosts, vhost, n)
+	xmaps.Add(&r.users, user, n)
 }
 
 // exceeds reports whether the cluster-wide connection count of a vhost or user exceeds limit.

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -53,15 +54,11 @@ func (e *Exchange) Run(ctx context.Context) error {
 	defer senders.Wait()
 	for {
 		for len(e.cfg.Limiter.Tenants()) == 0 {
-			select {
-			case <-e.cfg.Limiter.Changed():
-			case <-ctx.Done():
+			if !wait.On(ctx, e.cfg.Limiter.Changed()) {
 				return nil
 			}
 		}
-		select {
-		case <-tick.Next(quota.Interval):
-		case <-ctx.Done():
+		if !wait.On(ctx, tick.Next(quota.Interval)) {
 			return nil
 		}
 		report := encode(e.cfg.Limiter.Tick(e.measure(), e.cfg.Groups()))

@@ -17,8 +17,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/hostaddr"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -63,12 +65,8 @@ func New(cfg Config) (*Balancer, error) {
 	if len(cfg.Nodes) == 0 {
 		return nil, errors.New("balance: no nodes to forward connections to; list them with --nodes")
 	}
-	if cfg.Dial == nil {
-		cfg.Dial = (&hostaddr.Dialer{Timeout: dialTimeout}).DialContext
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	defaults.Set(&cfg.Dial, (&hostaddr.Dialer{Timeout: dialTimeout}).DialContext)
+	defaults.Set(&cfg.Logger, slog.Default())
 	b := &Balancer{cfg: cfg, slots: make(chan struct{}, cmp.Or(cfg.Most, 50_000))}
 	for _, address := range cfg.Nodes {
 		b.nodes = append(b.nodes, node{address: address})
@@ -195,9 +193,5 @@ func forward(to, from net.Conn) {
 
 // ForEach joins each node's host name with port, and returns the addresses.
 func ForEach(nodes []string, port string) []string {
-	addresses := make([]string, len(nodes))
-	for i, host := range nodes {
-		addresses[i] = net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port)
-	}
-	return addresses
+	return xslices.Map(nodes, func(host string) string { return net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port) })
 }

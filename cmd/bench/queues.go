@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // queueNames returns the configured queue names, or else generates unique names.
@@ -161,11 +162,7 @@ func (r *run) deleteThrough(ctx context.Context, endpoint int, selected func(cre
 }
 
 func (r *run) remainingQueues() []string {
-	names := make([]string, len(r.created))
-	for i, q := range r.created {
-		names[i] = q.name
-	}
-	return names
+	return xslices.Map(r.created, func(q createdQueue) string { return q.name })
 }
 
 // listQueues formats queue names as a single line.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -207,10 +208,7 @@ func (r *run) connectClient(ctx context.Context, i int) error {
 
 // fail ends the run with err. Only the first error is kept, because later errors are usually its consequences.
 func (r *run) fail(err error) {
-	select {
-	case r.failed <- err:
-	default:
-	}
+	wait.TrySend(r.failed, err)
 }
 
 // begin starts the clock and the publishers.

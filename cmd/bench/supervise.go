@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/internal/plural"
 )
 
 // pollInterval is the interval between checks for a completed or stalled run. It does not affect the measurements, because the clients
@@ -229,15 +231,8 @@ func (p *progress) state(start time.Duration) string {
 func (r *run) describe() string {
 	target := r.endpoints[0].String()
 	if len(r.endpoints) > 1 {
-		target += " and " + plural(len(r.endpoints)-1, "more URL")
+		target += " and " + plural.Count(len(r.endpoints)-1, "more URL")
 	}
 	return fmt.Sprintf("Running %s and %s on %s against %s.",
-		plural(r.cfg.Publishers, "publisher"), plural(r.cfg.Consumers, "consumer"), plural(len(r.queues), "queue"), target)
-}
-
-func plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
+		plural.Count(r.cfg.Publishers, "publisher"), plural.Count(r.cfg.Consumers, "consumer"), plural.Count(len(r.queues), "queue"), target)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/encrypted"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // decoderKeys is the key prefix of the decryption settings. RabbitMQ has them only in advanced.config.
@@ -31,10 +32,7 @@ func (s *Settings) decoder() []Setting {
 
 // nameOf parses a value that must be one of the given names. Use it if there are too many names to list in a flag's help.
 func nameOf(to *string, names []string) *value[string] {
-	choices := make([]choice[string], len(names))
-	for i, name := range names {
-		choices[i] = choice[string]{name, name}
-	}
+	choices := xslices.Map(names, func(name string) choice[string] { return choice[string]{name, name} })
 	v := oneOf(to, choices...)
 	v.kind = "name"
 	return v

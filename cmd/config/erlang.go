@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // erlangState records what the Erlang arguments and files have set.
@@ -165,11 +166,8 @@ func listOf(key string) string {
 	return key
 }
 
-func linesOf(entries []advanced.Entry) (lines []conf.Setting) {
-	for _, e := range entries {
-		lines = append(lines, e.Setting)
-	}
-	return lines
+func linesOf(entries []advanced.Entry) []conf.Setting {
+	return xslices.Map(entries, func(e advanced.Entry) conf.Setting { return e.Setting })
 }
 
 // applyTuning runs after the lines have been applied.

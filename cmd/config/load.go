@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/conf"
-	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Load reads the files, the environment and the flags, and then derives the dependent values. It joins all errors. The node name and data
@@ -96,10 +96,7 @@ func (s *Settings) fromFiles(rows table, lines []conf.Setting) error {
 // fromLines applies configuration lines to the settings in rows, and reports each ignored key. It returns the usable lines, decrypted.
 func (s *Settings) fromLines(rows table, lines []conf.Setting) ([]conf.Setting, error) {
 	settings, err := s.decrypt(lines)
-	entries := make([]advanced.Entry, len(settings))
-	for i, line := range settings {
-		entries[i] = entryOf(line)
-	}
+	entries := xslices.Map(settings, entryOf)
 	settings = linesOf(s.withoutUnsupported(entries))
 	errs := []error{err}
 	for _, line := range settings {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // management returns the settings of the HTTP API.
@@ -63,10 +65,7 @@ func header(m *node.Management, name string) *value[string] {
 			delete(m.Front.Headers, name)
 			return "", nil
 		}
-		if m.Front.Headers == nil {
-			m.Front.Headers = make(map[string]string)
-		}
-		m.Front.Headers[name] = text
+		xmaps.Put(&m.Front.Headers, name, text)
 		return text, nil
 	})
 }
@@ -116,13 +115,8 @@ func secured(old []conf.Setting) bool {
 }
 
 // withPrefix returns the lines whose keys have the given prefix.
-func withPrefix(prefix string, lines []conf.Setting) (found []conf.Setting) {
-	for _, line := range lines {
-		if strings.HasPrefix(line.Key, prefix+".") {
-			found = append(found, line)
-		}
-	}
-	return found
+func withPrefix(prefix string, lines []conf.Setting) []conf.Setting {
+	return xslices.Filter(lines, func(line conf.Setting) bool { return strings.HasPrefix(line.Key, prefix+".") })
 }
 
 // portAndIP returns a function that combines the .ip and .port keys into one address. Its argument is the default port.

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // enabledPlugins is the name of both Warren's configuration key and RabbitMQ's plugin list file.
@@ -57,10 +58,7 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 // markInvalid keeps a plugin from starting.
 func (s *Settings) markInvalid(plugin string, err error) {
 	p := &s.Node.Protocols
-	if p.Invalid == nil {
-		p.Invalid = make(map[string]error)
-	}
-	p.Invalid[plugin] = errors.Join(p.Invalid[plugin], err)
+	xmaps.Put(&p.Invalid, plugin, errors.Join(p.Invalid[plugin], err))
 }
 
 // keepInvalidListeners stores listener addresses even if they cannot be parsed. The plugin then counts as enabled and reports the bad

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // tlsOptions are the ssl_options keys that have a RABBITMQ_SSL_* variable. Testcontainers for Java sets these variables.
@@ -53,11 +54,7 @@ func (s *Settings) withTLSVariables(lines []conf.Setting, from conf.Sources) (_ 
 
 // tlsLine returns the line that sets an option of ssl_options, or the zero value.
 func tlsLine(lines []conf.Setting, option string) conf.Setting {
-	i := slices.IndexFunc(lines, func(l conf.Setting) bool { return l.Key == "ssl_options."+option })
-	if i < 0 {
-		return conf.Setting{}
-	}
-	return lines[i]
+	return xslices.Find(lines, func(l conf.Setting) bool { return l.Key == "ssl_options."+option })
 }
 
 // relaxes reports whether a new value of verify or fail_if_no_peer_cert admits clients that the old value rejects.

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // vhosts returns the settings that define defaults for new virtual hosts. These settings are file-only, because each spans several keys.
@@ -33,10 +34,7 @@ func (s *Settings) vhosts() []Setting {
 
 // lines formats several related keys and their values as one text in configuration file syntax.
 func lines(found []conf.Setting) string {
-	text := make([]string, len(found))
-	for i, s := range found {
-		text[i] = conf.Format(s.Key, s.Value)
-	}
+	text := xslices.Map(found, func(s conf.Setting) string { return conf.Format(s.Key, s.Value) })
 	return strings.Join(text, "\n")
 }
 

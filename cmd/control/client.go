@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -216,24 +217,9 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 		}
 		sent = dryrun.Path(path)
 	}
-	r, err := http.NewRequestWithContext(ctx, method, c.base+sent, body)
+	resp, err := c.send(ctx, method, sent, body, header)
 	if err != nil {
 		return nil, 0, err
-	}
-	for key, values := range header {
-		r.Header[key] = values
-	}
-	if c.user != nil {
-		password, _ := c.user.Password()
-		r.SetBasicAuth(c.user.Username(), password)
-	}
-	resp, err := c.http.Do(r)
-	if err != nil {
-		var addressed *url.Error // unwrap url.Error, because its text shows an internal URL that the user never typed
-		if errors.As(err, &addressed) {
-			err = addressed.Err
-		}
-		return nil, 0, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.location, err)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
@@ -299,33 +285,48 @@ func (c *Client) Login() (user, password string) {
 	return c.user.Username(), password
 }
 
-// refusalBytes is the maximum number of bytes that Download reads from an error response.
+// refusalBytes is the maximum number of bytes that readRefusal reads.
 const refusalBytes = 64 << 10
 
-// Download returns the response body as a stream. The caller must close it.
-func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+path, nil)
+// send sends a request with the client's credentials. The caller must close the response body.
+func (c *Client) send(ctx context.Context, method, path string, body io.Reader, header http.Header) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("Accept-Encoding", "identity") // compression by a proxy would slow the download
+	maps.Copy(r.Header, header)
 	if c.user != nil {
 		r.SetBasicAuth(c.Login())
 	}
 	resp, err := c.http.Do(r)
-	if addressed, ok := errors.AsType[*url.Error](err); ok { // every error from http.Client.Do is a *url.Error
+	// Every error from Do is a url.Error. Unwrap it, because its text shows an internal URL that the user never typed.
+	if addressed, ok := errors.AsType[*url.Error](err); ok {
 		return nil, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.location, addressed.Err)
+	}
+	return resp, err
+}
+
+// readRefusal returns the error in a response that was expected to be a stream, and closes the body.
+func (c *Client) readRefusal(path string, resp *http.Response) error {
+	defer resp.Body.Close()
+	b, err := io.ReadAll(io.LimitReader(resp.Body, refusalBytes))
+	if err != nil {
+		return fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
+	}
+	return refusalOf(path, resp, b)
+}
+
+// Download returns the response body as a stream. The caller must close it.
+func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, error) {
+	resp, err := c.send(ctx, http.MethodGet, path, nil, http.Header{"Accept-Encoding": {"identity"}}) // compression by a proxy would slow the download
+	if err != nil {
+		return nil, err
 	}
 	if resp.StatusCode == http.StatusOK {
 		c.passWarnings(resp)
 		return resp.Body, nil
 	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, refusalBytes))
-	if err != nil {
-		return nil, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
-	}
-	return nil, refusalOf(path, resp, b)
+	return nil, c.readRefusal(path, resp)
 }
 
 // Tunnel opens a connection to the node's AMQP front end through the control socket or the HTTP API. The connection has the identity of
@@ -334,27 +335,14 @@ func (c *Client) Tunnel(ctx context.Context, vhost string) (net.Conn, error) {
 	var socket net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { socket = got.Conn }})
 	path := Path("warren", "vhosts", vhost, "amqp")
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+path, nil)
+	resp, err := c.send(ctx, http.MethodGet, path, nil, http.Header{"Connection": {"Upgrade"}, "Upgrade": {"amqp"}, "Accept-Encoding": {"identity"}})
 	if err != nil {
 		return nil, err
-	}
-	r.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"amqp"}, "Accept-Encoding": {"identity"}}
-	if c.user != nil {
-		r.SetBasicAuth(c.Login())
-	}
-	resp, err := c.http.Do(r)
-	if addressed, ok := errors.AsType[*url.Error](err); ok { // every error from http.Client.Do is a *url.Error
-		return nil, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.location, addressed.Err)
 	}
 	if resp.StatusCode == http.StatusSwitchingProtocols {
 		return socket, nil // resp.Body has buffered nothing, because an AMQP client speaks first
 	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, refusalBytes))
-	if err != nil {
-		return nil, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
-	}
-	return nil, refusalOf(path, resp, b)
+	return nil, c.readRefusal(path, resp)
 }
 
 // passWarnings calls Warn for each of the node's warnings in a response.

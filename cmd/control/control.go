@@ -6,6 +6,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Socket is the name of the control socket in a data directory.
@@ -93,13 +95,8 @@ func (s *Status) Led() bool {
 }
 
 // Leads counts the groups that the node leads.
-func (s *Status) Leads() (n int) {
-	for _, g := range s.Groups {
-		if g.Leader == s.ID {
-			n++
-		}
-	}
-	return n
+func (s *Status) Leads() int {
+	return xslices.Count(s.Groups, func(g Group) bool { return g.Leader == s.ID })
 }
 
 // Get fetches the status of the local node whose data directory is dir.

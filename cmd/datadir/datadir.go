@@ -214,8 +214,7 @@ func (d *Dir) notWritable(err error) error {
 
 // withoutPath strips the path from an os package error, because the caller's message already includes the path.
 func withoutPath(err error) error {
-	var pe *os.PathError
-	if errors.As(err, &pe) {
+	if pe, ok := errors.AsType[*os.PathError](err); ok {
 		return pe.Err
 	}
 	return err

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // file is a decoded definitions file.
@@ -36,12 +37,9 @@ func parseFile(text []byte) (file, error) {
 	return file(object), nil
 }
 
-func (f file) entries(section string) (entries []spec.Object) {
+func (f file) entries(section string) []spec.Object {
 	list, _ := f[section].([]any)
-	for _, e := range list {
-		entries = append(entries, spec.ObjectOf(e))
-	}
-	return entries
+	return xslices.Map(list, spec.ObjectOf)
 }
 
 // find returns the section's first entry with the given virtual host and name (or user name), or nil.

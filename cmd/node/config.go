@@ -32,6 +32,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/logs"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/objectstore"
 )
 
@@ -312,9 +313,7 @@ type Stable interface {
 
 func (c Config) withDefaults() Config {
 	text := func(field *string, value string) {
-		if *field == "" {
-			*field = value
-		}
+		defaults.Set(field, value)
 	}
 	text(&c.Version, "dev")
 	text(&c.Listen, ":5672")
@@ -324,18 +323,10 @@ func (c Config) withDefaults() Config {
 	text(&c.ProductVersion, "4.2.0")
 	text(&c.ClusterName, "warren")
 	c.First, c.Protocols = c.First.withDefaults(), c.Protocols.withDefaults()
-	if c.LoopbackUsers == nil {
-		c.LoopbackUsers = auth.DefaultLoopbackUsers()
-	}
-	if c.StallTimeout == 0 {
-		c.StallTimeout = stall.DefaultTimeout
-	}
-	if c.StopTimeout == 0 {
-		c.StopTimeout = 18 * time.Second
-	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	defaults.Set(&c.LoopbackUsers, auth.DefaultLoopbackUsers())
+	defaults.Set(&c.StallTimeout, stall.DefaultTimeout)
+	defaults.Set(&c.StopTimeout, 18*time.Second)
+	defaults.Set(&c.Logger, slog.Default())
 	c.World = c.World.withDefaults()
 	return c
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // First describes the default user and virtual host. They are created only once, by the node that forms the cluster.
@@ -110,9 +111,6 @@ func MayHaveImported(dataDir string, files []Definitions) bool {
 	})
 }
 
-func provisionFiles(files []Definitions) (list []provision.File) {
-	for _, f := range files {
-		list = append(list, provision.File(f))
-	}
-	return list
+func provisionFiles(files []Definitions) []provision.File {
+	return xslices.Map(files, func(f Definitions) provision.File { return provision.File(f) })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Management configures the HTTP API and the management UI.
@@ -106,9 +107,6 @@ func (c *Config) login(o outgoing) (l management.Login, err error) {
 	return l, nil
 }
 
-func managementSettings(list []control.Setting) (settings []management.Setting) {
-	for _, s := range list {
-		settings = append(settings, management.Setting{Key: s.Key, Value: s.Value})
-	}
-	return settings
+func managementSettings(list []control.Setting) []management.Setting {
+	return xslices.Map(list, func(s control.Setting) management.Setting { return management.Setting{Key: s.Key, Value: s.Value} })
 }

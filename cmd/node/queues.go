@@ -33,6 +33,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 func (b *builder) assembleQueues(incarnation string) (err error) {
@@ -201,9 +202,7 @@ func (b *builder) streamReplica(id uint64) (edge.StreamReplica, bool) {
 
 // lead serves a group as its leader, unless a forced recovery of the group has made the local replica stale.
 func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
-	select {
-	case <-b.clock.Ready(): // this also waits for the meta group, which becomes ready before the clock does
-	case <-ctx.Done():
+	if !wait.On(ctx, b.clock.Ready()) { // this also waits for the meta group, which becomes ready before the clock does
 		return
 	}
 	if g.Lives() {

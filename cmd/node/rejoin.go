@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/rejoin"
 	"github.com/warrenmq/warren/cmd/node/internal/standalone"
 	"github.com/warrenmq/warren/internal/revert"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // assembleRejoin creates the component that returns this node to its cluster after the loss of its disk.
@@ -74,12 +75,8 @@ func (b *builder) runMeta(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	if b.discovery.Expect == 1 && b.discovery.Seeded && b.view.ClusterID() == "" {
-		select {
-		case <-b.cluster.Members.Searched():
-		case <-ctx.Done():
-			return nil
-		}
+	if b.discovery.Expect == 1 && b.discovery.Seeded && b.view.ClusterID() == "" && !wait.On(ctx, b.cluster.Members.Searched()) {
+		return nil
 	}
 	err := b.cluster.Meta.Run(ctx)
 	if !errors.Is(err, meta.ErrReplaced) || b.dir == nil {
@@ -98,12 +95,8 @@ func (b *builder) runMeta(ctx context.Context) error {
 // servePeers runs the cluster listener. A node that waits for a claim answers only once it has formed its cluster, so that it cannot
 // promise to let another node form one.
 func (b *builder) servePeers(ctx context.Context) error {
-	if b.awaitsClaim {
-		select {
-		case <-b.cluster.Meta.Formed():
-		case <-ctx.Done():
-			return nil
-		}
+	if b.awaitsClaim && !wait.On(ctx, b.cluster.Meta.Formed()) {
+		return nil
 	}
 	return b.server.Run(ctx, b.endpoints.Peers)
 }
@@ -125,12 +118,10 @@ func (b *builder) missingMembers() func() []membership.Missing {
 	return rejoin.NewMembers(rejoin.MembersConfig{
 		Self: b.cluster.Self.Node, Store: b.dir, Logger: b.cfg.Logger,
 		Registered: func() ([]string, bool) {
-			select {
-			case <-b.cluster.Meta.Ready():
-				return b.registered(), true
-			default:
+			if !wait.Closed(b.cluster.Meta.Ready()) {
 				return nil, false
 			}
+			return b.registered(), true
 		},
 		HasLeader: func() bool { return b.cluster.Meta.Leader() != "" },
 		Connected: func(id string) bool { return b.conns.Up(id) },

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // pairedCluster implements roles.Cluster.
@@ -35,12 +36,7 @@ func (c pairedCluster) ReplacedData(ctx context.Context, localUsers []string) (s
 func (c pairedCluster) AwaitSettled(ctx context.Context) error { return c.b.settler.Await(ctx) }
 
 func (c pairedCluster) Loaded() bool {
-	select {
-	case <-c.b.cluster.Meta.Ready():
-		return true
-	default:
-		return false
-	}
+	return wait.Closed(c.b.cluster.Meta.Ready())
 }
 
 func (c pairedCluster) Queues() (count int, lastID int64) {

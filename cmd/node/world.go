@@ -19,21 +19,16 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stable"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/hostaddr"
 	"github.com/warrenmq/warren/internal/tcpsock"
 )
 
 // withDefaults fills in the real implementations.
 func (w World) withDefaults() World {
-	if w.Identity == nil {
-		w.Identity = func(dir, name string) (Identity, error) { return OpenDataDir(dir, name) }
-	}
-	if w.FS == nil {
-		w.FS = log.OSFS()
-	}
-	if w.Listen == nil {
-		w.Listen = listenTCP
-	}
+	defaults.Set(&w.Identity, func(dir, name string) (Identity, error) { return OpenDataDir(dir, name) })
+	defaults.Set(&w.FS, log.OSFS())
+	defaults.Set(&w.Listen, listenTCP)
 	if w.Dial == nil {
 		w.defaultDial = true
 		dialer := hostaddr.Dialer{Control: tcpsock.Control}
@@ -41,29 +36,17 @@ func (w World) withDefaults() World {
 			return dialer.DialContext(ctx, "tcp", addr)
 		}
 	}
-	if w.MetaStores == nil {
-		w.MetaStores = meta.OpenStores
-	}
-	if w.Stable == nil {
-		w.Stable = func(path string, stall time.Duration) (Stable, error) { return stable.Open(path, stall) }
-	}
+	defaults.Set(&w.MetaStores, meta.OpenStores)
+	defaults.Set(&w.Stable, func(path string, stall time.Duration) (Stable, error) { return stable.Open(path, stall) })
 	if w.Snapshots == nil {
 		w.Snapshots = func(dir string, group uint64) (raft.SnapshotStore, error) {
 			return snapshots.Open(snapshotsOf(dir, group))
 		}
 	}
-	if w.DropSnapshots == nil {
-		w.DropSnapshots = func(dir string, group uint64) error { return os.RemoveAll(snapshotsOf(dir, group)) }
-	}
-	if w.Resources == nil {
-		w.Resources = func(folders ...string) alarm.Resources { return alarm.NewMachine(folders...) }
-	}
-	if w.WallClock == nil {
-		w.WallClock = time.Now
-	}
-	if w.Ready == nil {
-		w.Ready = func(*Node) {}
-	}
+	defaults.Set(&w.DropSnapshots, func(dir string, group uint64) error { return os.RemoveAll(snapshotsOf(dir, group)) })
+	defaults.Set(&w.Resources, func(folders ...string) alarm.Resources { return alarm.NewMachine(folders...) })
+	defaults.Set(&w.WallClock, time.Now)
+	defaults.Set(&w.Ready, func(*Node) {})
 	return w
 }
 

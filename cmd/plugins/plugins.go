@@ -8,6 +8,8 @@ package plugins
 import (
 	"regexp"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // The names of the optional plugins.
@@ -43,11 +45,8 @@ func Optional() []Plugin {
 }
 
 // Names returns the names of the optional plugins.
-func Names() (names []string) {
-	for _, p := range Optional() {
-		names = append(names, p.Name)
-	}
-	return names
+func Names() []string {
+	return xslices.Map(Optional(), func(p Plugin) string { return p.Name })
 }
 
 // IsOptional reports whether name is an optional plugin.

@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // setGCLimit sets Go's memory limit below the node's memory target, so that uncollected garbage does not raise the memory alarm.
@@ -51,12 +53,7 @@ type heap struct {
 func releaseIdleMemory(ctx context.Context) {
 	tick := time.NewTicker(spareEvery)
 	defer tick.Stop()
-	for last := readHeap(); ; {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for last := readHeap(); wait.On(ctx, tick.C); {
 		now := readHeap()
 		if now.worth(now.allocated - last.allocated) {
 			debug.FreeOSMemory()

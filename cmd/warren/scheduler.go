@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // A message passes through about ten goroutines on each node. If other CPUs are idle, Go wakes a thread at almost
@@ -86,9 +87,7 @@ func adaptParallelism(ctx context.Context) error {
 	meter := demandMeter{tasks: os.DirFS("/proc/self/task")}
 	used, err := readUsage()
 	for at := time.Now(); err == nil; {
-		select {
-		case <-tick.Next(loadInterval):
-		case <-ctx.Done():
+		if !wait.On(ctx, tick.Next(loadInterval)) {
 			return nil
 		}
 		if p.cpus == p.limit { // reread Go's default GOMAXPROCS, which follows the cgroup's CPU limit

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Buffer is the memory of one client's partial messages and open transactions. This memory can be released only after more input arrives,
@@ -85,10 +86,7 @@ func (b *Budget) Buffer(vhostName string, stalled func()) *Buffer {
 	f.receiving.Account, f.transactions.Account = b.Account(Receiving, vhostName), b.Account(Transactions, vhostName)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.buffers.open == nil {
-		b.buffers.open = map[*Buffer]struct{}{}
-	}
-	b.buffers.open[f] = struct{}{}
+	xmaps.Put(&b.buffers.open, f, struct{}{})
 	return f
 }
 

@@ -1,5 +1,7 @@
 package budget
 
+import "github.com/warrenmq/warren/internal/xmaps"
+
 // Socket buffers only make a connection faster, so a connection never waits for them. If it cannot get a large buffer, it works with a
 // small one. The buffers are therefore not a Use. Instead, each direction has a fixed pool outside the budget.
 
@@ -28,14 +30,8 @@ type sharePool struct {
 }
 
 func (p *sharePool) add(vhost string, n int64) {
-	if p.byVHost == nil {
-		p.byVHost = make(map[string]int64)
-	}
 	p.total += n
-	p.byVHost[vhost] += n
-	if p.byVHost[vhost] == 0 {
-		delete(p.byVHost, vhost)
-	}
+	xmaps.Add(&p.byVHost, vhost, n)
 }
 
 // hasRoom reports whether a virtual host may take n more bytes. It may hold half of the space that the other virtual hosts leave free.

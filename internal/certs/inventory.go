@@ -16,6 +16,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // refreshInterval is the longest time for which a change goes unnoticed if there is no handshake.
@@ -121,14 +123,10 @@ func (v *Inventory) Status() (all []Status) {
 func (v *Inventory) Run(ctx context.Context) error {
 	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			v.Refresh()
-		}
+	for wait.On(ctx, tick.C) {
+		v.Refresh()
 	}
+	return nil
 }
 
 // Holders combines several holders.

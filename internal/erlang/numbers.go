@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"net/netip"
 	"regexp"
 	"strconv"
 	"strings"
@@ -124,4 +125,25 @@ func computeFloat(a Number, operator string, b Number) (any, error) {
 		text += ".0"
 	}
 	return Number(text), nil
+}
+
+// IPAddress converts a tuple of 4 bytes, or of 8 numbers with 16 bits.
+func IPAddress(term any) (netip.Addr, bool) {
+	parts, _ := term.(Tuple)
+	if len(parts) != 4 && len(parts) != 8 {
+		return netip.Addr{}, false
+	}
+	var octets []byte
+	for _, part := range parts {
+		digits, _ := part.(Number)
+		n, err := strconv.ParseUint(string(digits), 10, 2*len(parts))
+		if err != nil {
+			return netip.Addr{}, false
+		}
+		if len(parts) == 8 {
+			octets = append(octets, byte(n>>8))
+		}
+		octets = append(octets, byte(n))
+	}
+	return netip.AddrFromSlice(octets)
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // The types of terms.
@@ -38,10 +40,7 @@ func (t Tuple) String() string  { return "{" + joined(t) + "}" }
 func (l List) String() string   { return "[" + joined(l) + "]" }
 
 func joined(items []any) string {
-	parts := make([]string, len(items))
-	for i, item := range items {
-		parts[i] = fmt.Sprint(item)
-	}
+	parts := xslices.Map(items, func(item any) string { return fmt.Sprint(item) })
 	return strings.Join(parts, ", ")
 }
 
@@ -92,10 +91,7 @@ var escaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, `'`, `\'`, "\n", `\n`, "
 // Format returns a text on one line that Parse reads as the same term. Parse refuses the text of an Opaque.
 func Format(term any) string {
 	all := func(items []any, separator string) string {
-		parts := make([]string, len(items))
-		for i, item := range items {
-			parts[i] = Format(item)
-		}
+		parts := xslices.Map(items, Format)
 		return strings.Join(parts, separator)
 	}
 	switch t := term.(type) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/internal/plural"
 )
 
 // The kinds of Problem. They are also the kinds of the doctor's findings, so they must not change.
@@ -259,12 +261,7 @@ func (c *Cluster) groupsWhere(match func(*Group) bool) (ids []uint64) {
 	return ids
 }
 
-func queueGroups(n int) string {
-	if n == 1 {
-		return "1 queue group"
-	}
-	return fmt.Sprintf("%d queue groups", n)
-}
+func queueGroups(n int) string { return plural.Count(n, "queue group") }
 
 // Cause is the machine-readable part of a Reason. Causes appear in the doctor's findings, so they must not change.
 type Cause string

@@ -11,6 +11,9 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -102,9 +105,6 @@ func (d *Dialer) lookUp(host string) (*answer, answer) {
 }
 
 func (d *Dialer) entry(host string) *answer {
-	if d.names == nil {
-		d.names = make(map[string]*answer)
-	}
 	if d.names[host] == nil {
 		for name := range d.names {
 			if len(d.names) < maxNames {
@@ -112,7 +112,7 @@ func (d *Dialer) entry(host string) *answer {
 			}
 			delete(d.names, name)
 		}
-		d.names[host] = new(answer)
+		xmaps.Put(&d.names, host, new(answer))
 	}
 	return d.names[host]
 }
@@ -135,13 +135,11 @@ func awaitLookup(ctx context.Context, host string, a answer) error {
 		trace.DNSStart(httptrace.DNSStartInfo{Host: host})
 		defer trace.DNSDone(httptrace.DNSDoneInfo{})
 	}
-	select {
-	case <-a.pending:
-		return nil
-	case <-ctx.Done():
+	if !wait.On(ctx, a.pending) {
 		cause := context.Cause(ctx)
 		return &net.DNSError{Name: host, Err: cause.Error(), UnwrapErr: cause, IsTimeout: errors.Is(cause, context.DeadlineExceeded)}
 	}
+	return nil
 }
 
 // dialAny connects to one of a name's known addresses.

@@ -3,8 +3,6 @@ package ldap
 import (
 	"errors"
 	"fmt"
-	"net/netip"
-	"strconv"
 
 	"github.com/warrenmq/warren/internal/erlang"
 )
@@ -67,24 +65,11 @@ func toBranch(t any) (b branch, err error) {
 
 // address returns the text of an IP address in Erlang's notation: a tuple of 4 bytes, or of 8 numbers with 16 bits.
 func address(t any) (text string, ok bool) {
-	parts, _ := t.(tuple)
-	if len(parts) != 4 && len(parts) != 8 {
+	ip, ok := erlang.IPAddress(t)
+	if !ok {
 		return "", false
 	}
-	var raw []byte
-	for _, part := range parts {
-		digits, _ := part.(erlang.Number)
-		n, err := strconv.ParseUint(string(digits), 10, 2*len(parts))
-		if err != nil {
-			return "", false
-		}
-		if len(parts) == 8 {
-			raw = append(raw, byte(n>>8))
-		}
-		raw = append(raw, byte(n))
-	}
-	ip, ok := netip.AddrFromSlice(raw)
-	return ip.Unmap().String(), ok
+	return ip.Unmap().String(), true
 }
 
 // follow evaluates the first branch that matches.

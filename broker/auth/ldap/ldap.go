@@ -109,12 +109,8 @@ func New(cfg Config) (*Backend, error) {
 	cfg.UserDN = cmp.Or(cfg.UserDN, defaultUserDN)
 	cfg.BindName = cmp.Or(cfg.BindName, cfg.UserDN)
 	cfg.GroupBase = cmp.Or(cfg.GroupBase, cfg.LookupBase)
-	if cfg.TLS == nil {
-		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.TLS = cmp.Or(cfg.TLS, &tls.Config{MinVersion: tls.VersionTLS12})
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	b := &Backend{cfg: cfg, slots: make(chan struct{}, cmp.Or(cfg.Connections, defaultConnections))}
 	var err error
 	for _, q := range []struct {

@@ -24,6 +24,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/internal/defaults"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -61,12 +63,8 @@ type signer struct {
 }
 
 func newSigner(p Provider) *signer {
-	if p.Client == nil {
-		p.Client = http.DefaultClient
-	}
-	if p.Algorithms == nil {
-		p.Algorithms = methods
-	}
+	defaults.Set(&p.Client, http.DefaultClient)
+	defaults.Set(&p.Algorithms, methods)
 	return &signer{p, newKeys(p)}
 }
 
@@ -112,12 +110,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 func (k *keys) keepFresh(ctx context.Context, logger *slog.Logger) {
 	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for wait.On(ctx, ticker.C) {
 		if k.fetchedAt().IsZero() {
 			continue
 		}

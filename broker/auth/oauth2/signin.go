@@ -1,6 +1,7 @@
 package oauth2
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,9 +37,7 @@ type SignIn struct {
 
 // NewSignIn returns a SignIn. The provider's metadata is fetched on first use.
 func NewSignIn(cfg SignInConfig) *SignIn {
-	if cfg.Client == nil {
-		cfg.Client = http.DefaultClient
-	}
+	cfg.Client = cmp.Or(cfg.Client, http.DefaultClient)
 	if cfg.MetadataURL == "" {
 		cfg.MetadataURL = (&Provider{Issuer: cfg.Provider}).Metadata()
 	}

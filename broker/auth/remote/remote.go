@@ -62,12 +62,8 @@ func New(cfg Config) (*Backend, error) {
 		return nil, err
 	}
 	cfg.Timeout = cmp.Or(cfg.Timeout, defaultTimeout)
-	if cfg.Client == nil {
-		cfg.Client = http.DefaultClient
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Client = cmp.Or(cfg.Client, http.DefaultClient)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	return &Backend{cfg}, nil
 }
 

@@ -155,10 +155,8 @@ func (b *Broker) run(ctx context.Context) {
 		if len(events) > 0 {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.On(ctx, b.wake) {
 			return
-		case <-b.wake:
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // mailbox is a queue. The broker's mutex guards it.
@@ -74,13 +75,8 @@ func (q *mailbox) dispatch() {
 	}
 }
 
-func (q *mailbox) consumers() (n int) {
-	for _, s := range q.subs {
-		if s.active && s.sink != nil {
-			n++
-		}
-	}
-	return n
+func (q *mailbox) consumers() int {
+	return xslices.Count(q.subs, func(s *sub) bool { return s.active && s.sink != nil })
 }
 
 func (q *mailbox) removed() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // maxNamedQueues limits the queues that one warning names.
@@ -138,10 +139,7 @@ func someOf(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	var quoted []string
-	for _, name := range names[:min(len(names), maxNamedQueues)] {
-		quoted = append(quoted, fmt.Sprintf("%.100q", name))
-	}
+	quoted := xslices.Map(names[:min(len(names), maxNamedQueues)], func(name string) string { return fmt.Sprintf("%.100q", name) })
 	if more := len(names) - len(quoted); more > 0 {
 		return fmt.Sprintf(" (%s and %d more)", strings.Join(quoted, ", "), more)
 	}

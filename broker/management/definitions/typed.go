@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // TypedArguments returns the "typed_arguments" field of a queue, exchange or binding. It returns nil if plain JSON can represent the
@@ -55,11 +56,7 @@ func encodeTyped(v any) any {
 		}
 		return table
 	case []any:
-		array := make([]any, len(v))
-		for n, e := range v {
-			array[n] = encodeTyped(e)
-		}
-		return array
+		return xslices.Map(v, encodeTyped)
 	case nil:
 		return kind
 	case string:

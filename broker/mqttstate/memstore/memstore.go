@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Cluster holds a single State shared by several simulated nodes.
@@ -119,9 +120,7 @@ func (s *Store) Await(ctx context.Context, condition func(*mqttstate.State) bool
 		if met {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.On(ctx, changed) {
 			return ctx.Err()
 		}
 	}

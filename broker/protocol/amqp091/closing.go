@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // After close-ok, a client expects all its operations to have taken effect, as in RabbitMQ. For example, a script may publish without
@@ -98,12 +99,7 @@ type pendingCloseOk struct {
 }
 
 func (p pendingCloseOk) finished() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
+	return wait.Closed(p.done)
 }
 
 // start runs f in a new goroutine. If the goroutine limit is reached, it first waits for the oldest one to finish.

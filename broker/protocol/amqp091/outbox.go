@@ -117,9 +117,7 @@ func (o *outbox) awaitRoom(ctx context.Context) {
 		if !full {
 			return
 		}
-		select {
-		case <-o.room:
-		case <-ctx.Done():
+		if !wait.On(ctx, o.room) {
 			return
 		}
 	}

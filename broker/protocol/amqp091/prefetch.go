@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // flow pauses or resumes the channel's deliveries. Pausing withdraws the consumers' byte credit, so messages stay ready or go to other
@@ -162,11 +163,8 @@ func (s *sharedPrefetch) add(k *consumer) {
 	}
 	p := s.pools[key]
 	if p == nil {
-		if s.pools == nil {
-			s.pools = make(map[string]*pool)
-		}
 		p = &pool{shared: s, key: key}
-		s.pools[key] = p
+		xmaps.Put(&s.pools, key, p)
 	}
 	s.consumers++
 	p.members = append(p.members, k)

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Once the server responds to an end or close frame, the client expects all its operations to have taken effect. The server therefore
@@ -90,10 +91,7 @@ func (s *session) end(ctx context.Context, why ending, reason *wire10.Error) {
 		return
 	}
 	done := make(chan struct{})
-	if c.endings == nil {
-		c.endings = make(map[uint16]chan struct{})
-	}
-	c.endings[s.channel] = done
+	xmaps.Put(&c.endings, s.channel, done)
 	go func() {
 		defer close(done)
 		finish()

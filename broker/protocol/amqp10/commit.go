@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // commitQueue runs a session's commits one at a time in the background. Only the reader goroutine uses it.
@@ -86,12 +87,10 @@ func (s *session) pollCommit(ctx context.Context) {
 	if s.commits.running == nil {
 		return
 	}
-	select {
-	case <-s.commits.running.Done():
+	if wait.Closed(s.commits.running.Done()) {
 		r, err := s.endCommit()
 		r.respond(ctx, wire10.Accepted{}, err)
 		s.serveRequests(ctx)
-	default:
 	}
 }
 
@@ -121,9 +120,7 @@ func (s *session) awaitCommits(ctx context.Context) {
 func (s *session) awaitCommitQueue(ctx context.Context) {
 	q := &s.commits
 	for s.pollCommit(ctx); q.running != nil && !q.overdue; s.pollCommit(ctx) {
-		select {
-		case <-q.running.Done():
-		case <-ctx.Done():
+		if !wait.On(ctx, q.running.Done()) {
 			q.overdue = true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxTransactions limits the open transactions that a session has declared.
@@ -107,11 +108,8 @@ func (co coordinator) declare() (wire10.DeliveryState, error) {
 	if len(ts.declared) >= maxTransactions {
 		return nil, wire10.Errorf(wire10.ResourceLimitExceeded, "the session has %d open transactions, which is the limit", maxTransactions)
 	}
-	if ts.declared == nil {
-		ts.declared = make(map[string]*transaction)
-	}
 	tx := &transaction{id: newTransactionID(s.channel), coordinator: co, work: s.core.Begin()}
-	ts.declared[tx.id] = tx
+	xmaps.Put(&ts.declared, tx.id, tx)
 	return wire10.Declared{TxnID: []byte(tx.id)}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Sessions implements core.SessionLister.
@@ -98,11 +99,7 @@ func listedValue(value any) any {
 	case wire10.Array:
 		return listedValue(wire10.List(v.Items))
 	case wire10.List:
-		list := make([]any, len(v))
-		for i := range v {
-			list[i] = listedValue(v[i])
-		}
-		return list
+		return xslices.Map(v, listedValue)
 	case wire10.Map:
 		m := make(map[string]any, len(v))
 		for _, e := range v {

@@ -66,10 +66,10 @@ func (p *sourcePlan) applyFilters() error {
 // findFilter returns a filter's type and value. The type is nil for an unknown filter.
 func findFilter(entry wire10.Entry) (*sourceFilter, any) {
 	described, isDescribed := entry.Value.(wire10.Described)
-	name, _ := textValue(entry.Key)
+	name, _ := typed.StringOrSymbol(entry.Key)
 	code, _ := described.Descriptor.(uint64)
 	if isDescribed {
-		name, _ = textValue(described.Descriptor)
+		name, _ = typed.StringOrSymbol(described.Descriptor)
 	}
 	for i := range sourceFilters {
 		switch f := &sourceFilters[i]; {
@@ -114,7 +114,7 @@ func applyStreamValues(p *sourcePlan, value any) error {
 	values := make([]any, len(items))
 	for i, item := range items {
 		var ok bool
-		if values[i], ok = textValue(item); !ok {
+		if values[i], ok = typed.StringOrSymbol(item); !ok {
 			return linkErrorf(wire10.InvalidField, "filter '%s' must be a string or a list of strings", filterStreamValues)
 		}
 	}
@@ -132,21 +132,12 @@ func applyMatchUnfiltered(p *sourcePlan, value any) error {
 }
 
 func applyConsumerName(p *sourcePlan, value any) error {
-	name, ok := textValue(value)
+	name, ok := typed.StringOrSymbol(value)
 	if !ok {
 		return linkErrorf(wire10.InvalidField, "filter '%s' must be a string", filterConsumerName)
 	}
 	p.options.Arguments[core.StreamConsumerName] = name
 	return nil
-}
-
-// textValue returns the text of an AMQP string or symbol. It returns false for any other type.
-func textValue(value any) (string, bool) {
-	if symbol, ok := value.(wire10.Symbol); ok {
-		return string(symbol), true
-	}
-	text, ok := value.(string)
-	return text, ok
 }
 
 // integerValue reads a whole number in any form. Larger unsigned values are capped at math.MaxInt64.

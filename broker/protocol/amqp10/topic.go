@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // The capabilities that JMS clients use to declare a terminus's destination type.
@@ -143,10 +144,7 @@ func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.temporaryTopics == nil {
-		c.temporaryTopics = make(map[string]bool)
-	}
-	c.temporaryTopics[name] = true
+	xmaps.Put(&c.temporaryTopics, name, true)
 	l.reply.Target = &wire10.Target{
 		Address: wire10.Some(name), ExpiryPolicy: wire10.ExpiryLinkDetach, Dynamic: true, Capabilities: []wire10.Symbol{capabilityTemporaryTopic},
 	}

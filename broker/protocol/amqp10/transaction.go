@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire10"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // transaction holds the operations to apply when the client commits.
@@ -100,10 +101,7 @@ func (tx *transaction) prepareCommit() error {
 
 // startCommit starts a prepared commit. It calls notify on another goroutine when the result is known.
 func (tx *transaction) startCommit(ctx context.Context, notify func()) *core.BackgroundCommit {
-	var others []*core.Session
-	for _, s := range tx.joiners {
-		others = append(others, s.core)
-	}
+	others := xslices.Map(tx.joiners, func(s *session) *core.Session { return s.core })
 	return tx.work.StartSharedCommit(ctx, others, notify)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/fifo"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -78,10 +79,7 @@ func (a *acks) restore(record *mqttstate.Session, staleBelow uint64, digests dig
 }
 
 func (a *acks) setExchange(id uint16, e exchange) {
-	if a.unreleased == nil {
-		a.unreleased = make(map[uint16]exchange)
-	}
-	a.unreleased[id] = e
+	xmaps.Put(&a.unreleased, id, e)
 }
 
 // expect reserves a position in the acknowledgement order for a PUBLISH packet.

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/internal/broker/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -135,10 +136,7 @@ func (e *feedEntry) remove() {
 	if last == 0 {
 		f.filters.Delete(e.filter)
 	}
-	f.conns[e.conn]--
-	if f.conns[e.conn] == 0 {
-		delete(f.conns, e.conn)
-	}
+	xmaps.Add(&f.conns, e.conn, -1)
 }
 
 // Deliver implements consume.Sink. It offers every message to the matching clients, once per client.

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // bindingLinger is the delay before a feed removes an unused binding. The delay lets a reconnecting client reuse the binding.
@@ -53,10 +54,7 @@ func (fs *feeds) acquire(vhost, key string) (*feed, *feedBinding) {
 	s, f := fs.server, fs.byVHost[vhost]
 	if f == nil {
 		f = &feed{server: s, vhost: vhost, opened: make(chan struct{}), conns: make(map[*conn]int), decoder: convert.Decoder{Converter: s.converter}}
-		if fs.byVHost == nil {
-			fs.byVHost = make(map[string]*feed)
-		}
-		fs.byVHost[vhost] = f
+		xmaps.Put(&fs.byVHost, vhost, f)
 		fs.tasks.Go(f.open)
 	}
 	b, key := f.bindings.find(key)
@@ -245,9 +243,6 @@ func (s *feedBindings) add(b *feedBinding) {
 func (s *feedBindings) remove(b *feedBinding) {
 	delete(s.byKey, b.RoutingKey)
 	for _, wider := range widerKeys(b.RoutingKey) {
-		s.covered[wider.key]--
-		if s.covered[wider.key] == 0 {
-			delete(s.covered, wider.key)
-		}
+		xmaps.Add(&s.covered, wider.key, -1)
 	}
 }

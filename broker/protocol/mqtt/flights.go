@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // queueIDs is the number of packet IDs, starting at 1, reserved for the session's queue. A message's packet ID is derived from its sequence
@@ -66,10 +67,7 @@ func (f *flight) outcomeAtClose(requeue leader.Outcome) leader.Outcome {
 }
 
 func (b *outbox) addFlight(id uint16, f flight) {
-	if b.flights == nil {
-		b.flights = make(map[uint16]flight)
-	}
-	b.flights[id] = f
+	xmaps.Put(&b.flights, id, f)
 	if f.from != nil {
 		f.from.inFlight++
 	}

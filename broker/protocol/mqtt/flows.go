@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // flowWriter stores the unfinished QoS flows of a durable session. The flows start in the session's record in the meta
@@ -186,12 +187,10 @@ func (w *flowWriter) beginMove(ctx context.Context) (began bool, _ error) {
 	if other == nil {
 		return began, nil
 	}
-	select {
-	case <-other:
-		return false, nil
-	case <-ctx.Done():
+	if !wait.On(ctx, other) {
 		return false, ctx.Err()
 	}
+	return false, nil
 }
 
 // chooseGroup picks a group for the flows. It prefers the group hosting the session's queue, because the session already depends on that

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/internal/digest"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // publisher holds the state that a connection reuses between PUBLISH packets.
@@ -115,11 +116,8 @@ func (pub *publisher) applyAlias(alias uint16, in *incoming, limit int) error {
 			return packet.Errorf(packet.ProtocolError, "Topic Alias %d was not defined on this connection", alias)
 		}
 	default:
-		if pub.aliases == nil {
-			pub.aliases = make(map[uint16]string)
-		}
 		pub.aliasBytes += len(in.Topic) - len(pub.aliases[alias])
-		pub.aliases[alias] = in.Topic
+		xmaps.Put(&pub.aliases, alias, in.Topic)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // item is a packet that waits to be written.
@@ -151,11 +152,8 @@ func (o *output) addAlias(p *packet.Publish, topic string) {
 	case known:
 		p.Topic = nil
 	default:
-		if o.aliases == nil {
-			o.aliases = make(map[string]uint16)
-		}
 		alias = uint16(len(o.aliases) + 1)
-		o.aliases[strings.Clone(topic)] = alias
+		xmaps.Put(&o.aliases, strings.Clone(topic), alias)
 	}
 	p.Properties = p.Properties.AppendNumber(packet.TopicAlias, uint32(alias))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // takeoverTimeout limits how long a new connection waits for the previous connection with its client ID to clean up. Proceeding after the
@@ -50,10 +51,7 @@ func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 		r.mu.Unlock()
 		return errTakenOver
 	}
-	if r.conns == nil {
-		r.conns = make(map[mqttstate.Key]*registration)
-	}
-	r.conns[c.key] = &c.registration
+	xmaps.Put(&r.conns, c.key, &c.registration)
 	r.mu.Unlock()
 
 	old.displace(ctx)

@@ -259,9 +259,7 @@ func (r *replay) await(ctx context.Context, condition func() bool) bool {
 		}
 		changed := r.changed
 		r.box.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.On(ctx, changed) {
 			return false
 		}
 		r.box.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // journal stores the notes of a durable session's replay with the session's flows, so that the next connection continues the replay. Before
@@ -45,17 +46,11 @@ func (j *journal) index(n *replayNote) {
 	if n.packetID == 0 {
 		return
 	}
-	if j.byPacketID == nil {
-		j.byPacketID = make(map[uint16]*replayNote)
-	}
-	j.byPacketID[n.packetID] = n
+	xmaps.Put(&j.byPacketID, n.packetID, n)
 }
 
 func (j *journal) mark(n *replayNote, keep bool) {
-	if j.changed == nil {
-		j.changed = make(map[*replayNote]bool)
-	}
-	j.changed[n] = keep
+	xmaps.Put(&j.changed, n, keep)
 }
 
 // remove deletes a note in the background. It does nothing for a note that is not in the journal.

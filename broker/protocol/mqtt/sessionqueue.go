@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // sweepDelay delays the removal of acknowledged messages from the session record, so that one update covers many messages.
@@ -112,18 +113,12 @@ func (q *sessionQueue) lowerFloor(seq uint64) {
 }
 
 func (q *sessionQueue) markUncertain(seq uint64) {
-	if q.uncertain == nil {
-		q.uncertain = make(map[uint64]struct{})
-	}
-	q.uncertain[seq] = struct{}{}
+	xmaps.Put(&q.uncertain, seq, struct{}{})
 }
 
 // linger notes that a completed QoS 2 message may still be in the queue. Unless the session record has the mark, the next sweep adds it.
 func (q *sessionQueue) linger(seq uint64, recorded bool) {
-	if q.lingering == nil {
-		q.lingering = make(map[uint64]bool)
-	}
-	q.lingering[seq] = q.lingering[seq] || recorded
+	xmaps.Put(&q.lingering, seq, q.lingering[seq] || recorded)
 }
 
 // lingers reports whether seq is a completed QoS 2 message. Unlike source.finished, it never forgets one that the queue may redeliver.

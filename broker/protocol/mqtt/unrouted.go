@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // routedTimeout limits one call of AwaitRouted. It is shorter than the timeout of a query between nodes.
@@ -97,9 +98,7 @@ func (s *Server) AwaitRouted(ctx context.Context, vhost string, filters []string
 	ctx, cancel := context.WithTimeout(ctx, routedTimeout)
 	defer cancel()
 	for _, done := range s.unrouted.matchReplaced(vhost, filters, minAge) {
-		select {
-		case <-done:
-		case <-ctx.Done():
+		if !wait.On(ctx, done) {
 			return false
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Encoder turns a front end's queued items into bytes. Its methods run on the writing goroutine, without the
@@ -105,10 +106,7 @@ func (w *Writer[T]) AwaitRoom(ctx context.Context) {
 	room := make(chan struct{})
 	w.room = room
 	w.mu.Unlock()
-	select {
-	case <-room:
-	case <-ctx.Done():
-	}
+	wait.On(ctx, room)
 }
 
 // Status implements core.Conn.Status.

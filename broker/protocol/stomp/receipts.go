@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -127,9 +128,7 @@ func (r *receipts) await(ctx context.Context, limit int) error {
 		case done:
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.On(ctx, changed) {
 			return ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxDeclared limits a connection's cache of declared queue names. When the cache is full, it is cleared, so the queues are redeclared on
@@ -160,9 +161,6 @@ func (c *conn) tempQueue(ctx context.Context, f *frame.Frame) (string, error) {
 		return "", err
 	}
 	s.consumer.Start()
-	if c.tempQueues == nil {
-		c.tempQueues = make(map[string]string)
-	}
-	c.tempQueues[strings.Clone(d.key)] = q.Name
+	xmaps.Put(&c.tempQueues, strings.Clone(d.key), q.Name)
 	return q.Name, nil
 }

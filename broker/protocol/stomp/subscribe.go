@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/typed"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -217,10 +218,7 @@ func (c *conn) join(ctx context.Context, s *subscription, o core.ConsumeOptions,
 }
 
 func (c *conn) register(s *subscription) {
-	if c.subscriptions == nil {
-		c.subscriptions = make(map[subscriptionName][]*subscription)
-	}
-	c.subscriptions[s.name] = append(c.subscriptions[s.name], s)
+	xmaps.Put(&c.subscriptions, s.name, append(c.subscriptions[s.name], s))
 	c.subscriptionCount++
 }
 

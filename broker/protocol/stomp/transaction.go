@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // The approximate memory used by a transaction and by each of its entries. It counts against the connection's buffer limit.
@@ -51,10 +52,7 @@ func (c *conn) begin(f *frame.Frame) error {
 	if err := tx.reserve(transactionBytes + len(name)); err != nil {
 		return err
 	}
-	if c.transactions == nil {
-		c.transactions = make(map[string]*transaction)
-	}
-	c.transactions[string(name)] = tx
+	xmaps.Put(&c.transactions, string(name), tx)
 	return nil
 }
 

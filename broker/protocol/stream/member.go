@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/internal/stream/frame"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // seekRetry is the pause before an activated member tries again to find its start in an unavailable stream.
@@ -80,9 +81,7 @@ func (m *member) run(ctx context.Context) error {
 // awaitTurn waits for an activation, and arranges for the deactivation to call end.
 func (m *member) awaitTurn(ctx context.Context, end context.CancelFunc) error {
 	for !m.beginTurn(end) {
-		select {
-		case <-m.activated:
-		case <-ctx.Done():
+		if !wait.On(ctx, m.activated) {
 			return ctx.Err()
 		}
 	}
@@ -196,11 +195,8 @@ func (us *consumerUpdates) resolve(id uint32, m *frame.ConsumerUpdateResponse) {
 func (us *consumerUpdates) add(u *consumerUpdate) (id uint32) {
 	us.mu.Lock()
 	defer us.mu.Unlock()
-	if us.pending == nil {
-		us.pending = make(map[uint32]*consumerUpdate)
-	}
 	us.lastID++
-	us.pending[us.lastID] = u
+	xmaps.Put(&us.pending, us.lastID, u)
 	return us.lastID
 }
 

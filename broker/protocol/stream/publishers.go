@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/stream/frame"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // maxFailures limits the entries of one PublishError frame.
@@ -51,12 +52,9 @@ func (ps *publishers) declare(ctx context.Context, m *frame.DeclarePublisher) (e
 
 // named returns the publisher with a reference, or nil.
 func (ps *publishers) named(stream, reference string) *publisher {
-	for _, p := range ps.list() {
-		if reference != "" && p.reference == reference && p.stream.Queue.Name == stream {
-			return p
-		}
-	}
-	return nil
+	return xslices.Find(ps.list(), func(p *publisher) bool {
+		return reference != "" && p.reference == reference && p.stream.Queue.Name == stream
+	})
 }
 
 // sequence returns a reference's highest stored publishing ID.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // registry holds a connection's publishers or subscriptions by ID. Only the connection's goroutine changes it.
@@ -18,10 +20,7 @@ func (r *registry[T]) get(id uint8) *T { return r.byID[id] }
 func (r *registry[T]) put(id uint8, element *T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.byID == nil {
-		r.byID = make(map[uint8]*T)
-	}
-	r.byID[id] = element
+	xmaps.Put(&r.byID, id, element)
 }
 
 func (r *registry[T]) remove(id uint8) {

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const helpText = `Commands:
@@ -86,10 +87,7 @@ func (c *conn) visibleExchanges() (visible []*topology.Exchange) {
 }
 
 func (c *conn) listExchanges() string {
-	var lines []string
-	for _, x := range c.visibleExchanges() {
-		lines = append(lines, fmt.Sprintf("%s (%s)", c.address(x.Name, ""), x.Type))
-	}
+	lines := xslices.Map(c.visibleExchanges(), func(x *topology.Exchange) string { return fmt.Sprintf("%s (%s)", c.address(x.Name, ""), x.Type) })
 	return c.formatList("Exchanges", lines)
 }
 

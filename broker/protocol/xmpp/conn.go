@@ -268,10 +268,7 @@ func (c *conn) Interrupt() {
 }
 
 func (c *conn) Disconnect(reason *core.Error) {
-	select {
-	case c.stop <- reason:
-	default: // keep the first reason
-	}
+	wait.TrySend(c.stop, error(reason)) // keep the first reason
 }
 
 func (c *conn) Status() core.Status { return c.writer.Status() }

@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // writeCodes generates the reply codes, with the wire name and scope (channel or connection) of each code.
 func writeCodes(w *bytes.Buffer, s *spec) {
-	var codes []constant
-	for _, c := range s.Constants {
-		if c.Class != "" || c.Name == "reply-success" {
-			codes = append(codes, c)
-		}
-	}
+	codes := xslices.Filter(s.Constants, func(c constant) bool { return c.Class != "" || c.Name == "reply-success" })
 	fmt.Fprint(w, "// Reply codes. A hard one closes the connection, a soft one its channel.\nconst (\n")
 	for _, c := range codes {
 		fmt.Fprintf(w, "%s uint16 = %d", goName(c.Name), c.Value)

@@ -43,6 +43,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // These errors describe the replica.
@@ -348,11 +349,8 @@ func (e *Events) segmentsChanged(s *queue.State) {
 
 // NextChange returns a channel that is closed when the stream may have changed.
 func (e *Events) NextChange(id queue.ID) <-chan struct{} {
-	if e.readers == nil {
-		e.readers = make(map[queue.ID]chan struct{})
-	}
 	if e.readers[id] == nil {
-		e.readers[id] = make(chan struct{})
+		xmaps.Put(&e.readers, id, make(chan struct{}))
 	}
 	return e.readers[id]
 }

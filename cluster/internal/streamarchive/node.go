@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -102,12 +103,8 @@ func Open(cfg Config) (n *Node, err error) {
 	n.uploading, n.scrubbing = make(chan struct{}, maxUploads), make(chan struct{}, 1)
 	n.watcher.node, n.watcher.wake = n, make(chan struct{}, 1)
 	c.Limits = c.Limits.withDefaults()
-	if c.CheckSpace == nil {
-		c.CheckSpace = func(int64) error { return nil }
-	}
-	if c.DiskAlarms == nil {
-		c.DiskAlarms = func(uint64) (bool, bool) { return false, false }
-	}
+	defaults.Set(&c.CheckSpace, func(int64) error { return nil })
+	defaults.Set(&c.DiskAlarms, func(uint64) (bool, bool) { return false, false })
 	if c.FS != nil {
 		n.Files, err = streamfile.Open(c.FS, c.Dir, streamfile.Config{OnDamage: n.segmentDamaged})
 		n.Objects = objectcache.New(c.Objects, c.Memory)

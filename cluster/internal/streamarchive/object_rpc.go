@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -72,12 +73,7 @@ func (a *Archive) replicaWithObject(ctx context.Context, number uint64) (node st
 	replies, _ := askReplicas(ctx, a, nodes, func(ctx context.Context, c pb.SegmentObjectsClient) (*pb.SegmentObjectReply, error) {
 		return c.SeesObject(ctx, &pb.SegmentObjectRequest{Group: a.ID, Epoch: a.Epoch, Number: number})
 	})
-	for _, node := range nodes {
-		if replies[node].GetSeen() {
-			return node
-		}
-	}
-	return ""
+	return xslices.Find(nodes, func(node string) bool { return replies[node].GetSeen() })
 }
 
 func (a *Archive) otherMembers() []string {

@@ -101,12 +101,7 @@ func (sc *objectScrubber) run(ctx context.Context) {
 }
 
 func (sc *objectScrubber) awaitObjects(ctx context.Context) bool {
-	select {
-	case <-sc.inUse:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wait.On(ctx, sc.inUse)
 }
 
 func (sc *objectScrubber) key() (string, error) {

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Grace is how long the file of a stream's newest segment may be absent after the commit, before it counts as missing. A segment is
@@ -127,17 +128,12 @@ type attempt struct {
 
 // MissingSegments returns the number of segment files that this replica lacks or has found corrupt. A replica that lacks files votes, but
 // it is not a complete copy of its group.
-func (a *Archive) MissingSegments() (n uint64) {
+func (a *Archive) MissingSegments() uint64 {
 	if a.Repairer == nil {
 		return 0
 	}
 	now := time.Now()
-	for _, m := range a.Repairer.Scan(false) {
-		if !now.Before(m.countsFrom) || !a.isNewest(&m.Segment) {
-			n++
-		}
-	}
-	return n
+	return uint64(xslices.Count(a.Repairer.Scan(false), func(m *missingSegment) bool { return !now.Before(m.countsFrom) || !a.isNewest(&m.Segment) }))
 }
 
 // isNewest reports whether a segment's stream has no later segment.
@@ -185,10 +181,7 @@ func (r *Repairer) Scan(all bool) []*missingSegment {
 
 // newAndMissingLocked lists, by number, the segments that were missing at the last scan or have been committed since.
 func (r *Repairer) newAndMissingLocked(s *queue.State) (segments []queue.Segment) {
-	var numbers []uint64
-	for _, m := range r.missing {
-		numbers = append(numbers, m.Number)
-	}
+	numbers := xslices.Map(r.missing, func(m *missingSegment) uint64 { return m.Number })
 	for _, pending := range r.version.pending {
 		numbers = append(numbers, pending.Number)
 	}
@@ -388,11 +381,7 @@ func (r *Repairer) isListed(segment *queue.Segment) (yes bool) {
 }
 
 func idsOf(missing []*missingSegment) []streamfile.ID {
-	ids := make([]streamfile.ID, len(missing))
-	for i, m := range missing {
-		ids[i] = m.id
-	}
-	return ids
+	return xslices.Map(missing, func(m *missingSegment) streamfile.ID { return m.id })
 }
 
 var errSegmentRemoved = errors.New("the segment was offloaded, or removed from its stream")

@@ -38,10 +38,8 @@ func (n *Node) Run(ctx context.Context) {
 	}
 	for logged := ""; ; {
 		if u := n.Files.Usage(); u.Corrupt == 0 && u.SetAside == 0 {
-			select {
-			case <-ctx.Done():
+			if !wait.On(ctx, n.watcher.wake) {
 				return
-			case <-n.watcher.wake:
 			}
 		}
 		aside := n.Files.Usage().SetAside

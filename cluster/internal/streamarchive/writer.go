@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -117,10 +118,7 @@ func (w *segmentWriter) writePending(ctx context.Context) (done bool) {
 func (w *segmentWriter) record(number uint64, r copyResult) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.results == nil {
-		w.results = make(map[uint64]copyResult)
-	}
-	w.results[number] = r
+	xmaps.Put(&w.results, number, r)
 	if w.changed != nil {
 		close(w.changed)
 		w.changed = nil

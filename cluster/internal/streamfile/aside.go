@@ -7,6 +7,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // SetAside renames a file so that List and Remove ignore it. It returns the new path, or "" if the store has no such file.
@@ -96,13 +98,10 @@ func (s *Store) sizeOf(name string) (int64, error) {
 }
 
 // CopiesAside returns functions that read the copies of a file that are set aside.
-func (s *Store) CopiesAside(id ID) (copies []ReadFunc) {
+func (s *Store) CopiesAside(id ID) []ReadFunc {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, base := range s.asideNamesLocked(id) {
-		copies = append(copies, s.asideReader(base))
-	}
-	return copies
+	return xslices.Map(s.asideNamesLocked(id), s.asideReader)
 }
 
 // readerOf returns a function that reads a file without the catalog and the caches.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // handle is an open file. The cache and each read in progress count as one user.
@@ -135,10 +136,7 @@ func (c *lru[K, V]) get(key K) (value V, ok bool) {
 
 func (c *lru[K, V]) put(key K, value V, cost int) {
 	c.remove(key)
-	if c.items == nil {
-		c.items = make(map[K]*list.Element)
-	}
-	c.items[key] = c.order.PushFront(&lruItem[K, V]{key, value, cost})
+	xmaps.Put(&c.items, key, c.order.PushFront(&lruItem[K, V]{key, value, cost}))
 	c.cost += cost
 	for c.cost > c.limit {
 		c.remove(c.order.Back().Value.(*lruItem[K, V]).key)

@@ -124,19 +124,6 @@ func (s *Store) ReadRaw(id ID, p []byte, offset int64) error {
 	return nil
 }
 
-// Blocks reads a file's header and index with the given function, verifies them, and lists the blocks. The function must fill p or fail.
-func Blocks(id ID, read func(p []byte, offset int64) error) ([]Block, error) {
-	x, err := readIndex(id, read)
-	if err != nil {
-		return nil, err
-	}
-	blocks := make([]Block, x.blocks())
-	for i := range blocks {
-		blocks[i] = x.block(i)
-	}
-	return blocks, nil
-}
-
 // IsCorruptOrMissing reports whether err means that a file is corrupt or missing.
 func IsCorruptOrMissing(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrMissing)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Coordinator runs the consumer groups of one queue group, for one period of leadership. It may be used only under the Raft lease, and is
@@ -125,10 +126,7 @@ func (c *Coordinator) group(key Key) *group {
 		c.groups[key.Queue] = make(map[string]*group)
 	}
 	named := c.groups[key.Queue]
-	if named[key.Name] == nil {
-		named[key.Name] = new(group)
-	}
-	return named[key.Name]
+	return xmaps.GetOrNew(&named, key.Name)
 }
 
 // evict removes the members of nodes that have exited or are silent. If the coordinator has heard from no node for a while, the fault may

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/objectcache"
 	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -62,12 +63,10 @@ func (c *Cursor) Close(cause error) {
 
 // Err returns the cause that was passed to Close, or nil.
 func (c *Cursor) Err() error {
-	select {
-	case <-c.closed:
+	if wait.Closed(c.closed) {
 		return c.cause
-	default:
-		return nil
 	}
+	return nil
 }
 
 // Poll reports whether the stream continues at the cursor's position, and whether it is paused. The channel is closed when either may have

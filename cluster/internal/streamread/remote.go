@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -130,10 +132,7 @@ func (r *remote) fetchShared(ctx context.Context, req request) (response, error)
 	s, inFlight := r.shared[req]
 	if !inFlight {
 		s = &sharedRead{done: make(chan struct{})}
-		if r.shared == nil {
-			r.shared = make(map[request]*sharedRead)
-		}
-		r.shared[req] = s
+		xmaps.Put(&r.shared, req, s)
 	}
 	r.mu.Unlock()
 	if !inFlight {
@@ -143,12 +142,10 @@ func (r *remote) fetchShared(ctx context.Context, req request) (response, error)
 		r.mu.Unlock()
 		close(s.done)
 	}
-	select {
-	case <-s.done:
-		return s.response, s.err
-	case <-ctx.Done():
+	if !wait.On(ctx, s.done) {
 		return response{}, ctx.Err()
 	}
+	return s.response, s.err
 }
 
 func (r *remote) fetch(ctx context.Context, req request) (resp response, err error) {

@@ -80,12 +80,7 @@ func (w *watch) publish(end uint64) {
 // run wakes the cursors for each announcement, once this node's replica has the messages or has had time to get them.
 func (w *watch) run(ctx context.Context) {
 	var missed uint64 // the last end that was published before the replica had reached it
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.wake:
-		}
+	for wait.On(ctx, w.wake) {
 		w.mu.Lock()
 		a := w.latest
 		w.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -58,7 +59,7 @@ func (t *offsetTable) propose(node string, id attemptID, entry []byte, done func
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case closed(t.ended):
+	case wait.Closed(t.ended):
 		done(nil, leader.ErrNotLeading)
 	case !id.after(t.latest[node]):
 		done(nil, errOvertaken)

@@ -62,7 +62,7 @@ type namedPublishers struct {
 
 // declare returns the new generation, or 0 if the command had no effect.
 func (p namedPublishers) declare(ctx context.Context, c queue.DeclarePublisher) (uint64, error) {
-	if closed(p.ended) {
+	if wait.Closed(p.ended) {
 		return 0, leader.ErrNotLeading
 	}
 	if err := ctx.Err(); err != nil { // the client may have declared the reference elsewhere by now

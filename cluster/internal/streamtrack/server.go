@@ -77,16 +77,7 @@ func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
 }
 
 // leased reports whether no later leader can exist. The lease is checked first, because a lease of a later term does not count.
-func (l *leadership) leased() bool { return l.log.Leased() && !closed(l.ended) }
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
+func (l *leadership) leased() bool { return l.log.Leased() && !wait.Closed(l.ended) }
 
 // Call serves another node's request.
 func (s *server) Call(ctx context.Context, r *pb.TrackingRequest) (*pb.TrackingReply, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -297,12 +298,10 @@ func (s *stores) await(ctx context.Context, q queue.ID) error {
 	if finished == nil {
 		return nil
 	}
-	select {
-	case <-finished:
-		return nil
-	case <-ctx.Done():
+	if !wait.On(ctx, finished) {
 		return errors.Join(leader.ErrUnavailable, ctx.Err())
 	}
+	return nil
 }
 
 // unfinished counts the unfinished changes of each queue group.
@@ -328,18 +327,12 @@ func (s *shares) take(vhost string, limit int) bool {
 	if s.byVHost[vhost] >= 3*(limit-s.total) {
 		return false
 	}
-	if s.byVHost == nil {
-		s.byVHost = make(map[string]int)
-	}
-	s.byVHost[vhost]++
+	xmaps.Add(&s.byVHost, vhost, 1)
 	s.total++
 	return true
 }
 
 func (s *shares) release(vhost string) {
 	s.total--
-	s.byVHost[vhost]--
-	if s.byVHost[vhost] == 0 {
-		delete(s.byVHost, vhost)
-	}
+	xmaps.Add(&s.byVHost, vhost, -1)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -106,10 +107,8 @@ func (m *Monitor) Run(ctx context.Context, cfg Config) error {
 	var began, ended time.Time
 	for {
 		due := time.Now().Add(tick.Until(pollInterval))
-		select {
-		case <-ctx.Done():
+		if !wait.On(ctx, tick.Next(pollInterval)) {
 			return nil
-		case <-tick.Next(pollInterval):
 		}
 		late := time.Since(due) > pollInterval/2
 		var stalled *watch

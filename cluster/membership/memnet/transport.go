@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // packetQueue is the maximum number of unread packets. Further packets are dropped, as with a full socket buffer. streamQueue
@@ -97,15 +99,10 @@ func (t *Transport) WriteTo(b []byte, to string) (time.Time, error) {
 }
 
 func (t *Transport) receive(payload []byte, from netip.AddrPort) {
-	select {
-	case <-t.closed:
+	if wait.Closed(t.closed) {
 		return
-	default:
 	}
-	select {
-	case t.packets <- &memberlist.Packet{Buf: payload, From: addr{from}, Timestamp: time.Now()}:
-	default:
-	}
+	wait.TrySend(t.packets, &memberlist.Packet{Buf: payload, From: addr{from}, Timestamp: time.Now()})
 }
 
 // DialTimeout implements memberlist.Transport. A dial is refused immediately if there is no listener, and times out
@@ -178,7 +175,7 @@ func relay(from, to *Transport, source, target net.Conn) {
 		if delay := from.net.transit(); delay > 0 {
 			time.Sleep(delay)
 		}
-		stalled = stalled || gone(from) || gone(to) || !from.net.passes(from.at().Addr(), to.at().Addr())
+		stalled = stalled || wait.Closed(from.closed) || wait.Closed(to.closed) || !from.net.passes(from.at().Addr(), to.at().Addr())
 		if err != nil {
 			if stalled {
 				time.AfterFunc(giveUp, func() { target.Close() })
@@ -194,14 +191,5 @@ func relay(from, to *Transport, source, target net.Conn) {
 			source.Close()
 			return
 		}
-	}
-}
-
-func gone(t *Transport) bool {
-	select {
-	case <-t.closed:
-		return true
-	default:
-		return false
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Network is a set of hosts that can reach each other. Its methods may be
@@ -67,12 +68,7 @@ func hostOf(addr string) string {
 
 func (n *Network) path(from, to string) *path {
 	key := [2]string{from, to}
-	p := n.paths[key]
-	if p == nil {
-		p = &path{}
-		n.paths[key] = p
-	}
-	return p
+	return xmaps.GetOrNew(&n.paths, key)
 }
 
 // open reports whether traffic currently flows from the first host to the second.
@@ -245,9 +241,7 @@ func (n *Network) roundTrip(ctx context.Context, from, addr string) error {
 		}
 		healed := there.healed
 		n.mu.Unlock()
-		select {
-		case <-healed:
-		case <-ctx.Done():
+		if !wait.On(ctx, healed) {
 			return ctx.Err()
 		}
 	}

@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Cluster is a running cluster of one or more nodes.
@@ -99,11 +101,7 @@ func (c *Cluster) URL() string { return c.Nodes[0].URL() }
 
 // URLs returns the AMQP URLs of all nodes.
 func (c *Cluster) URLs() []string {
-	urls := make([]string, len(c.Nodes))
-	for i, n := range c.Nodes {
-		urls[i] = n.URL()
-	}
-	return urls
+	return xslices.Map(c.Nodes, (*Node).URL)
 }
 
 // Restart starts all nodes that are killed or stopped, and waits until they are ready. Unlike Node.Restart, it also works if a majority of the
@@ -199,8 +197,6 @@ func applyOptions(list []Option) (options, error) {
 	if o.nodes < 1 || o.nodes > maxNodes {
 		return o, fmt.Errorf("WithNodes(%d): use 1 to %d nodes", o.nodes, maxNodes)
 	}
-	if o.logger == nil {
-		o.logger = slog.New(slog.DiscardHandler)
-	}
+	o.logger = cmp.Or(o.logger, slog.New(slog.DiscardHandler))
 	return o, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/config"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/node/internal/abort"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // segmentBytes keeps the log's preallocated files small.
@@ -246,12 +247,7 @@ func (p *process) kill() {
 }
 
 func (p *process) stopping() bool {
-	select {
-	case <-p.ending:
-		return true
-	default:
-		return false
-	}
+	return wait.Closed(p.ending)
 }
 
 // wait waits for the process to exit.
@@ -282,10 +278,8 @@ func (p *process) awaitReady() error {
 }
 
 func (p *process) readiness() error {
-	select {
-	case <-p.serving:
-		return p.node.Readiness()
-	default:
+	if !wait.Closed(p.serving) {
 		return errors.New("it has not joined the cluster; a majority of the nodes must be running")
 	}
+	return p.node.Readiness()
 }

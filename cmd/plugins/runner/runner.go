@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/internal/certs"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Config describes a node's optional protocols.
@@ -290,10 +291,7 @@ func (r *Runner) commit(next state, serving bool) {
 func (r *Runner) watch(s *scope, name string, serve func() error) {
 	s.active.Go(func() {
 		if err := serve(); s.ctx.Err() == nil {
-			select {
-			case r.failed <- errors.Join(fmt.Errorf("%s listener stopped unexpectedly", name), err):
-			default: // the node is already stopping
-			}
+			wait.TrySend(r.failed, errors.Join(fmt.Errorf("%s listener stopped unexpectedly", name), err)) // the node is already stopping
 		}
 	})
 }

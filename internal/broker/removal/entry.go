@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // The limits of one entry.
@@ -157,11 +158,8 @@ func (e *storedEntry) decode(vhost string) Entry {
 		},
 	}
 	for name, value := range e.headers {
-		if entry.Headers == nil {
-			entry.Headers = make(map[string]string)
-		}
 		if _, repeated := entry.Headers[string(name)]; !repeated {
-			entry.Headers[string(name)] = string(value)
+			xmaps.Put(&entry.Headers, string(name), string(value))
 		}
 	}
 	return entry

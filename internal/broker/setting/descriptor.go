@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Setting describes one setting. It is immutable.
@@ -177,11 +178,7 @@ func Arguments(keep func(*Setting) bool) []*Setting {
 
 // Names returns the names of the settings' arguments.
 func Names(list []*Setting) []string {
-	names := make([]string, len(list))
-	for i, s := range list {
-		names[i] = s.argument
-	}
-	return names
+	return xslices.Map(list, func(s *Setting) string { return s.argument })
 }
 
 // Named returns the setting with this name, with or without "x-", or nil.

@@ -42,6 +42,15 @@ func Text(v any) (string, error) {
 	return "", ErrNotText
 }
 
+// StringOrSymbol is like Text, but refuses a byte array.
+func StringOrSymbol(v any) (text string, ok bool) {
+	if symbol, ok := v.(wire10.Symbol); ok {
+		return string(symbol), true
+	}
+	text, ok = v.(string)
+	return text, ok
+}
+
 // Name reads a keyword or the name of a header, and removes the spaces around it. Use Text for the name of a queue or an exchange and for
 // a routing key, where spaces are significant.
 func Name(v any) (string, error) {

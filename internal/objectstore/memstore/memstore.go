@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Fault decides the fate of a request. It may block until ctx ends. If it returns a cause, the request fails with it. With applied, a
@@ -95,10 +96,7 @@ func (s *Store) find(key string) (object, bool) {
 // begin counts a request. It returns whether the request takes effect, and its error.
 func (s *Store) begin(ctx context.Context, op objectstore.Op, key string) (applied bool, err error) {
 	s.mu.Lock()
-	if s.requests == nil {
-		s.requests = make(map[objectstore.Op]int)
-	}
-	s.requests[op]++
+	xmaps.Add(&s.requests, op, 1)
 	fault := s.fault
 	s.mu.Unlock()
 	var cause objectstore.Cause

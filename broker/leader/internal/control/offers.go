@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxPresettleBytes is the size of the largest publish batch that is presettled. Adding the commands copies the batch.
@@ -48,10 +49,7 @@ func (s *Offers) Get(id queue.ID) *Offer { return s.open[id] }
 func (s *Offers) Open(id queue.ID, o *Offer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open == nil {
-		s.open = make(map[queue.ID]*Offer)
-	}
-	s.open[id] = o
+	xmaps.Put(&s.open, id, o)
 	s.count.Store(int64(len(s.open)))
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // grouped serves a queue with message groups. Its state is not replicated. A new leader rebuilds key ownership from the unacknowledged
@@ -80,12 +81,7 @@ func (g *grouped) stats(_ *queue.Queue, ready uint64) Stats {
 }
 
 func (g *grouped) owner(h *tracker.Holder) *keyOwner {
-	o := g.owners[h]
-	if o == nil {
-		o = new(keyOwner)
-		g.owners[h] = o
-	}
-	return o
+	return xmaps.GetOrNew(&g.owners, h)
 }
 
 // taker returns the record of the keys that consumer c owns.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // partBytes is the approximate fixed memory overhead of a part.
@@ -49,11 +50,8 @@ func (l *backlog) addRange(number, last uint64, safe []queue.ID) {
 	}
 	p := l.by[string(key)]
 	if p == nil {
-		if l.by == nil {
-			l.by = make(map[string]*part)
-		}
 		p = &part{safe: safe, key: string(key), first: number}
-		l.by[p.key] = p
+		xmaps.Put(&l.by, p.key, p)
 		l.bytes += p.bytes()
 		heap.Push(&l.parts, p)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -154,10 +155,7 @@ func (f *Forwarder) BeginMove(number uint64) bool {
 	if _, moving := f.moving[number]; moving {
 		return false
 	}
-	if f.moving == nil {
-		f.moving = make(map[uint64]struct{})
-	}
-	f.moving[number] = struct{}{}
+	xmaps.Put(&f.moving, number, struct{}{})
 	return true
 }
 
@@ -255,10 +253,7 @@ func (f *Forwarder) sendLater(m *attempt) {
 // identifies the retry queue that the message came from, or is zero. If an operator is moving the message,
 // send skips it and checks again later.
 func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
-	if f.sent == nil {
-		f.sent = make(map[uint64][]queue.ID)
-	}
-	f.sent[m.Number] = m.safe
+	xmaps.Put(&f.sent, m.Number, m.safe)
 	if _, moving := f.moving[m.Number]; moving {
 		if from := f.retryQueues[retrying]; from != nil {
 			from.inFlight--

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // retryTarget identifies a retry queue by target queue and hop count (the number of times a message was dead-lettered). A full target may
@@ -103,10 +104,7 @@ func (f *Forwarder) retryQueueFor(to retryTarget) *retryQueue {
 	rq := f.retryQueues[to]
 	if rq == nil {
 		rq = &retryQueue{}
-		if f.retryQueues == nil {
-			f.retryQueues = make(map[retryTarget]*retryQueue)
-		}
-		f.retryQueues[to] = rq
+		xmaps.Put(&f.retryQueues, to, rq)
 		f.blocked.block(to)
 	}
 	return rq
@@ -156,10 +154,7 @@ type blockedTargets struct {
 func (d *blockedTargets) block(to retryTarget) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.count == nil {
-		d.count = make(map[retryTarget]int)
-	}
-	d.count[to] = 0
+	xmaps.Put(&d.count, to, 0)
 }
 
 // unblock unblocks a target. It does nothing and returns false if any message has skipped the target and still awaits a result.

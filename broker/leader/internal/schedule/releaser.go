@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -63,10 +64,7 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	case t == nil:
 		t = new(dueTimer)
 		t.Do = func() { t.fired, r.due = true, append(r.due, id) }
-		if r.timers == nil {
-			r.timers = make(map[queue.ID]*dueTimer)
-		}
-		r.timers[id] = t
+		xmaps.Put(&r.timers, id, t)
 	}
 	now := r.now()
 	wait := time.Duration(0)

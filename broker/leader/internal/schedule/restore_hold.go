@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
@@ -64,10 +65,7 @@ func (r *restoreHolds) start(id queue.ID, vhost, name string, loaded uint64) {
 		r.stalled = stalled
 		r.wake(id)
 	}
-	if r.holds == nil {
-		r.holds = make(map[queue.ID]*restoreHold)
-	}
-	r.holds[id] = h
+	xmaps.Put(&r.holds, id, h)
 	r.loop.At(&h.Timer, time.Now().Add(RestorePatience))
 }
 

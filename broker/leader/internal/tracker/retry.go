@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // retries tracks requeued messages during their retry delay. The log does not record when a delay began, so a new
@@ -26,11 +27,8 @@ func (r retry) Before(o retry) bool { return r.at < o.at || (r.at == o.at && r.s
 
 // add delays a message until the given time.
 func (r *retries) add(seq uint64, at time.Time) {
-	if r.until == nil {
-		r.until = make(map[uint64]int64)
-	}
 	due := int64(at.Sub(time.Unix(0, 0))) // unlike UnixNano, Sub does not overflow for a time after the year 2262
-	r.until[seq] = due
+	xmaps.Put(&r.until, seq, due)
 	r.last = max(r.last, due)
 	r.due.Push(retry{due, seq})
 }

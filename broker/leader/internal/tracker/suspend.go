@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // mayRemove reports whether a removal that is due under the queue's settings may happen. If the settings may be outdated, it suspends all
@@ -38,10 +39,7 @@ func (q *Queue) holdOverdue(it *queue.Item) bool {
 	if !q.tooLate(it) || q.mayRemove() {
 		return false
 	}
-	if q.retries.until == nil {
-		q.retries.until = make(map[uint64]int64)
-	}
-	q.retries.until[it.Seq] = untilVerified
+	xmaps.Put(&q.retries.until, it.Seq, untilVerified)
 	return true
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/internal/dryrun"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Attempts serves the counters of login attempts.
@@ -78,10 +79,7 @@ func (s *Attempts) listAttempts(kind nodequery.Kind) api.Handler {
 			if a.Node != p["node"] {
 				continue
 			}
-			list := make([]json.RawMessage, len(a.JSON))
-			for i, raw := range a.JSON {
-				list[i] = raw
-			}
+			list := xslices.Map(a.JSON, func(raw []byte) json.RawMessage { return raw })
 			return api.Reply(w, list)
 		}
 		return api.Reply(w, "not_available") // the node did not respond

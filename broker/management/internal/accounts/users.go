@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Users serves users.
@@ -79,11 +80,7 @@ func (s *Users) user(u auth.User) UserJSON {
 
 // List returns all users.
 func (s *Users) List(context.Context, api.Params) []UserJSON {
-	list := []UserJSON{}
-	for _, u := range s.Access.Users() {
-		list = append(list, s.user(u))
-	}
-	return list
+	return xslices.Map(s.Access.Users(), s.user)
 }
 
 // listedUser is an item of the user list.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // CreatesOnly reports whether a request has the precondition that its object does not exist (RFC 9110, section 13.1.2).
@@ -58,9 +59,7 @@ func (c *creations) enter(ctx context.Context, path string) (leave func(), err e
 		if !busy {
 			return func() { c.running.Delete(path); close(done) }, nil
 		}
-		select {
-		case <-other.(chan struct{}):
-		case <-ctx.Done():
+		if !wait.On(ctx, other.(chan struct{})) {
 			return nil, ctx.Err()
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -59,10 +60,7 @@ func namesOf[T any](one *T) []string {
 
 // Sorted returns a copy of list, stably sorted by key.
 func Sorted[T, K any](list []T, key func(T) K, compare func(a, b K) int) []T {
-	keys := make([]K, len(list))
-	for i, one := range list {
-		keys[i] = key(one)
-	}
+	keys := xslices.Map(list, key)
 	return SortedByKeys(list, keys, compare)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Rows is a list whose items are too large to hold all at once. It has a small row for each item, and describes the rows in batches while
@@ -30,10 +31,7 @@ type Rows[R, T any] struct {
 // Each returns a Rows.Describe function that converts one row at a time.
 func Each[R, T any](show func(R) T) func(context.Context, []R) ([]*T, error) {
 	return func(_ context.Context, rows []R) ([]*T, error) {
-		items := make([]*T, len(rows))
-		for i, row := range rows {
-			items[i] = new(show(row))
-		}
+		items := xslices.Map(rows, func(row R) *T { return new(show(row)) })
 		return items, nil
 	}
 }

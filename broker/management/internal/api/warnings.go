@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // AddWarning adds a Warning header in the form that Kubernetes uses (RFC 7234, code 299). Warnings go in a header because clients depend on
@@ -39,11 +41,8 @@ func Warn(ctx context.Context, text string) {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.added == nil {
-		all.added = make(map[string]bool)
-	}
 	if !all.added[text] {
-		all.added[text] = true
+		xmaps.Put(&all.added, text, true)
 		AddWarning(all.w, text)
 	}
 }

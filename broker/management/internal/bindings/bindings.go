@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // API serves bindings.
@@ -103,10 +104,7 @@ func (s between) candidates(p api.Params) (list []*topology.Binding) {
 }
 
 func (s between) all(_ context.Context, p api.Params) []bindingJSON {
-	list := []bindingJSON{}
-	for _, b := range s.candidates(p) {
-		list = append(list, Show(b))
-	}
+	list := xslices.Map(s.candidates(p), Show)
 	slices.SortStableFunc(list, func(a, b bindingJSON) int {
 		return cmp.Or(cmp.Compare(a.RoutingKey, b.RoutingKey), cmp.Compare(a.PropertiesKey, b.PropertiesKey))
 	})

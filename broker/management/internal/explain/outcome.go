@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/plural"
 )
 
 // route draws the conclusion from a finished trace.
@@ -48,26 +49,19 @@ func (t *trace) outcome(certain int) (outcome, summary string) {
 	candidates := len(t.queues) - certain
 	switch {
 	case certain > 0 && candidates > 0:
-		return Routed, fmt.Sprintf("The message is routed to %s, and possibly to %d more.", queueCount(certain), candidates)
+		return Routed, fmt.Sprintf("The message is routed to %s, and possibly to %d more.", plural.Count(certain, "queue"), candidates)
 	case certain > 0:
-		return Routed, fmt.Sprintf("The message is routed to %s.", queueCount(certain))
+		return Routed, fmt.Sprintf("The message is routed to %s.", plural.Count(certain, "queue"))
 	case candidates > 0 && t.alwaysRouted():
-		return Routed, fmt.Sprintf("The message is routed by a random choice among %s.", queueCount(candidates))
+		return Routed, fmt.Sprintf("The message is routed by a random choice among %s.", plural.Count(candidates, "queue"))
 	case candidates > 0:
-		return Possible, fmt.Sprintf("The message may reach %s, or none. That depends on chance or on the publisher's node.", queueCount(candidates))
+		return Possible, fmt.Sprintf("The message may reach %s, or none. That depends on chance or on the publisher's node.", plural.Count(candidates, "queue"))
 	case t.reply:
 		return Possible, "The message is a direct reply, which is dropped unless its requester is still connected."
 	case t.incomplete:
 		return Unknown, "No queue was found."
 	}
 	return Unroutable, fmt.Sprintf("No queue gets the message: %s. %s", t.cause(), t.fate())
-}
-
-func queueCount(n int) string {
-	if n == 1 {
-		return "1 queue"
-	}
-	return fmt.Sprintf("%d queues", n)
 }
 
 // alternate returns the position of the alternate exchange's node, as a list that is empty if the message does not go there.

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/typed"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // trace follows one message from its first exchange. Like real routing, it visits each exchange once, and once more after a delay.
@@ -243,10 +244,7 @@ func (t *trace) applySelectors() {
 		}
 	}
 	nodes := slices.DeleteFunc(slices.Clone(t.nodes), func(n *node) bool { return !applied[n] })
-	selected := make(map[queue.ID]bool)
-	for _, id := range routing.Selected(queuesOf(nodes), t.in.message) {
-		selected[id] = true
-	}
+	selected := xmaps.SetOf(routing.Selected(queuesOf(nodes), t.in.message))
 	if len(selected) == 0 && t.in.from != nil && t.in.from.DeadLettersWait {
 		return // an at-least-once dead letter must have a target, so the subscriptions store it
 	}

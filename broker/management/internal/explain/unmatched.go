@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/typed"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // miss is the reason why a binding does not match. Only the listed misses are formatted.
@@ -104,10 +105,7 @@ func matchPatterns(bindings []*topology.Binding, keys []string, convert func(str
 			patterns, indexes = append(patterns, &topology.Binding{RoutingKey: convert(b.RoutingKey)}), append(indexes, i)
 		}
 	}
-	converted := make([]string, len(keys))
-	for i, key := range keys {
-		converted[i] = convert(key)
-	}
+	converted := xslices.Map(keys, convert)
 	probe := routing.NewProbe(&topology.Exchange{Name: "patterns", Type: topology.Topic}, patterns)
 	for _, i := range probe.Match(converted[0], converted[1:], nil, false).Bindings {
 		found = append(found, indexes[i])

@@ -114,12 +114,7 @@ func mirrors(t *topology.Topology, vhost string) bool {
 }
 
 func transient(t *topology.Topology, vhost string) bool {
-	for _, q := range t.Queues(vhost) {
-		if !q.Durable && !q.Exclusive && !topology.IsReplyQueue(q.Name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.Queues(vhost), func(q *topology.Queue) bool { return !q.Durable && !q.Exclusive && !topology.IsReplyQueue(q.Name) })
 }
 
 func (s *API) deprecatedFeatures(onlyUsed bool) api.Handler {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/internal/broker/removal"
+	"github.com/warrenmq/warren/internal/plural"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -109,10 +111,7 @@ func (r *report) addQueues(s *queueSearch, connections map[Holder][]Connection, 
 }
 
 func names(queues []*searchedQueue) string {
-	var list []string
-	for _, q := range queues[:min(len(queues), maxNamed)] {
-		list = append(list, subjectOfQueue(q.Queue).String())
-	}
+	list := xslices.Map(queues[:min(len(queues), maxNamed)], func(q *searchedQueue) string { return subjectOfQueue(q.Queue).String() })
 	if more := len(queues) - len(list); more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), more)
 	}
@@ -139,7 +138,7 @@ func (r *report) addRecord(node string, resp *recordResponse, now time.Time) {
 		r.addGap("record_gap", "%s", describeGap(node, &g, now))
 	}
 	if result.Truncated > 0 {
-		r.addGap("record_gap", "node %s recorded only some of the headers of %s", node, counted(result.Truncated, "removed message"))
+		r.addGap("record_gap", "node %s recorded only some of the headers of %s", node, plural.Count(result.Truncated, "removed message"))
 	}
 	if result.Pending > 0 {
 		r.addGap("record_gap", "node %s has not recorded the latest removals yet; search again", node)
@@ -152,7 +151,7 @@ func describeGap(node string, g *removal.Gap, now time.Time) string {
 		period = fmt.Sprintf("between %s and %s", clock(g.First, now), last)
 	}
 	return fmt.Sprintf("node %s did not record the IDs of %s that %s dropped or removed %s (%s)",
-		node, counted(g.Count, "message"), subjectOf(&g.Cause), period, cmp.Or(g.Reason, g.Outcome, string(g.Action)))
+		node, plural.Count(g.Count, "message"), subjectOf(&g.Cause), period, cmp.Or(g.Reason, g.Outcome, string(g.Action)))
 }
 
 // limitRemovals sorts the removals of all nodes and keeps the newest ones.
@@ -169,7 +168,7 @@ func (r *report) limitRemovals(records *records) {
 }
 
 func (r *report) summary(s *scope, since, now time.Time) string {
-	switch stored, removals := counted(len(r.Locations), "stored message"), counted(len(r.Removals), "recorded removal"); {
+	switch stored, removals := plural.Count(len(r.Locations), "stored message"), plural.Count(len(r.Removals), "recorded removal"); {
 	case len(r.Locations) > 0 && len(r.Removals) > 0:
 		return fmt.Sprintf("Found %s and %s.", stored, removals)
 	case len(r.Locations) > 0:
@@ -177,7 +176,7 @@ func (r *report) summary(s *scope, since, now time.Time) string {
 	case len(r.Removals) > 0:
 		return fmt.Sprintf("Found %s, and no stored message.", removals)
 	}
-	text := fmt.Sprintf("No match in %s or in the record of recent removals. ", counted(r.QueuesSearched, "searched queue"))
+	text := fmt.Sprintf("No match in %s or in the record of recent removals. ", plural.Count(r.QueuesSearched, "searched queue"))
 	if !r.Complete {
 		text += "The search is incomplete, so the message may still exist. Otherwise it was"
 	} else {
@@ -195,11 +194,4 @@ func (r *report) summary(s *scope, since, now time.Time) string {
 		return text + ". The search covers only the queues and exchanges that you may read."
 	}
 	return text + "."
-}
-
-func counted[N int | uint64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

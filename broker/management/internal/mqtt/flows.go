@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // countTimeout limits the wait for the queue groups when sessions are listed.
@@ -53,10 +54,7 @@ func readGroup(ctx context.Context, store mqttstate.Store, flows mqttstate.FlowS
 func (s *API) countFlows(ctx context.Context, list []mqttSessionJSON, groups []uint64) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	needed := make(map[uint64]bool)
-	for _, group := range groups {
-		needed[group] = true
-	}
+	needed := xmaps.SetOf(groups)
 	delete(needed, 0)
 	results := ReadFlows(ctx, s.Store, s.Flows, needed)
 	for i := range list {

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // arrival adds up the dead letters that a change can send to one queue at once.
@@ -44,10 +45,7 @@ func (a arrivals) add(from *transition, b Backlog, removals []PolicyRemoval) {
 		return
 	}
 	for _, name := range from.fate.targets {
-		if a.byName[name] == nil {
-			a.byName[name] = new(arrival)
-		}
-		to := a.byName[name]
+		to := xmaps.GetOrNew(&a.byName, name)
 		to.messages, to.bytes, to.lossy = to.messages+messages, to.bytes+float64(messages)*b.averageBytes(), to.lossy || !from.after.DeadLettersWait
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // batchSize is the number of objects that are examined under one lock, and of queues in one query.
@@ -168,12 +169,7 @@ var queueTypes = map[policy.Kind]setting.Types{policy.ClassicQueue: setting.Clas
 
 // runnerUp returns the policy that an object would have without the one that changes, or nil.
 func (s *scan) runnerUp(t *topology.Topology, o object) *policy.Policy {
-	for _, p := range t.MatchingPolicies(s.VHost, s.Operator, o.kind, o.name) {
-		if p.Name != s.Name {
-			return p
-		}
-	}
-	return nil
+	return xslices.Find(t.MatchingPolicies(s.VHost, s.Operator, o.kind, o.name), func(p *policy.Policy) bool { return p.Name != s.Name })
 }
 
 func outrankedBy(winner, loser *policy.Policy) PolicyGroup {

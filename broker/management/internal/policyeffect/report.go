@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/plural"
 )
 
 // The limits of a preview's lists. Its counts cover all objects.
@@ -157,31 +159,26 @@ func (p *PolicyPreview) finish() {
 		if t.Known > t.DeadLettered || p.overflows == 0 {
 			fates += fmt.Sprintf(", %d discarded", t.Known-t.DeadLettered)
 		}
-		sentences = append(sentences, fmt.Sprintf("%s would be removed from %s at once (%s).", amount(t.Known, t.Estimated), counted(t.Queues, "queue"), fates))
+		sentences = append(sentences, fmt.Sprintf("%s would be removed from %s at once (%s).",
+			amount(t.Known, t.Estimated), plural.Count(t.Queues, "queue"), fates))
 	}
 	if n := t.QueuesUnknown - p.overflows; n > 0 {
-		sentences = append(sentences, fmt.Sprintf("An unknown number of messages would be removed from %s.", counted(n, "queue")))
+		sentences = append(sentences, fmt.Sprintf("An unknown number of messages would be removed from %s.", plural.Count(n, "queue")))
 	}
 	if p.overflows > 0 {
-		sentences = append(sentences, fmt.Sprintf("%s may have no room for the dead letters, so messages can be lost there.", counted(p.overflows, "dead-letter queue")))
+		sentences = append(sentences, fmt.Sprintf("%s may have no room for the dead letters, so messages can be lost there.",
+			plural.Count(p.overflows, "dead-letter queue")))
 	}
 	if t.QueuesLater > 0 {
-		sentences = append(sentences, fmt.Sprintf("%s could lose messages or be deleted later.", counted(t.QueuesLater, "queue")))
+		sentences = append(sentences, fmt.Sprintf("%s could lose messages or be deleted later.", plural.Count(t.QueuesLater, "queue")))
 	}
 	t.Summary = cmp.Or(strings.Join(sentences, " "), "No messages would be removed.")
-}
-
-func counted[N int | uint64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // amount begins a sentence.
 func amount(messages uint64, estimated bool) string {
 	if estimated {
-		return "An estimated " + counted(messages, "message")
+		return "An estimated " + plural.Count(messages, "message")
 	}
-	return counted(messages, "message")
+	return plural.Count(messages, "message")
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // API serves event streams.
@@ -104,10 +105,8 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 		if time.Since(out.at) > keepaliveInterval && !out.write(": nothing changed\n\n") {
 			return nil
 		}
-		select {
-		case <-r.Context().Done():
+		if !wait.On(r.Context(), tick.C) {
 			return nil
-		case <-tick.C:
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // These constants limit the queries for the ends of streams, so that a stream without a leader cannot hold up a listing.
@@ -137,10 +138,7 @@ func (s *Clients) listConsumers(w http.ResponseWriter, r *http.Request, p api.Pa
 	}
 	bounds := make(streamBounds)
 	if r.URL.Query().Get("sort") == "offset_lag" { // the nodes need the end of every stream before they can choose a page
-		var ids []queue.ID
-		for _, u := range usesOf(r.Context(), s.Peers, activeUses, &scope) {
-			ids = append(ids, u.Queue)
-		}
+		ids := xslices.Map(usesOf(r.Context(), s.Peers, activeUses, &scope), func(u use) queue.ID { return u.Queue })
 		bounds.load(r.Context(), s.Tracking, ids)
 		scope.Bounds = bounds
 	}

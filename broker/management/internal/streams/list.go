@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // List serves the list of streams, in which a super stream is one item.
@@ -205,11 +206,8 @@ func (s *List) summarize(ctx context.Context, batch []listed) ([]*Summary, error
 	return items, nil
 }
 
-func idsOf(partitions []partition) (ids []queue.ID) {
-	for _, p := range partitions {
-		ids = append(ids, p.id)
-	}
-	return ids
+func idsOf(partitions []partition) []queue.ID {
+	return xslices.Map(partitions, func(p partition) queue.ID { return p.id })
 }
 
 // superStreamJSON is a super stream with its details.

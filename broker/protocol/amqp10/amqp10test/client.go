@@ -4,6 +4,7 @@ package amqp10test
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // timeout limits the wait for a frame.
@@ -67,10 +69,7 @@ func New(t testing.TB, conn net.Conn) *Client {
 }
 
 func (c *Client) session(channel uint16) *counters {
-	if c.sessions[channel] == nil {
-		c.sessions[channel] = new(counters)
-	}
-	return c.sessions[channel]
+	return xmaps.GetOrNew(&c.sessions, channel)
 }
 
 // Write sends raw bytes.
@@ -188,9 +187,7 @@ func (c *Client) Login(user, password string) {
 func (c *Client) Open(open *wire10.Open) *wire10.Open {
 	c.t.Helper()
 	o := *open
-	if o.ChannelMax == 0 {
-		o.ChannelMax = math.MaxUint16
-	}
+	o.ChannelMax = cmp.Or(o.ChannelMax, math.MaxUint16)
 	c.Send(0, &o)
 	return Expect[*wire10.Open](c)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // decodeFields decodes each entry of the request body into the matching pointer in fields. It rejects unknown entries.
@@ -23,7 +24,7 @@ func (r *request) decodeFields(what string, fields map[string]any) error {
 		return refuse(statusBadRequest, "the request body must be a map, not %v", r.body.Type())
 	}
 	for _, e := range m {
-		key, _ := keyText(e.Key)
+		key, _ := typed.StringOrSymbol(e.Key)
 		switch field := fields[key].(type) {
 		case *bool:
 			*field, ok = e.Value.(bool)
@@ -48,14 +49,6 @@ func (r *request) decodeFields(what string, fields map[string]any) error {
 	return nil
 }
 
-func keyText(key any) (string, bool) {
-	if symbol, ok := key.(wire10.Symbol); ok {
-		return string(symbol), true
-	}
-	text, ok := key.(string)
-	return text, ok
-}
-
 // maxDepth is the nesting limit of arguments, as in AMQP 0-9-1.
 const maxDepth = 32
 
@@ -64,7 +57,7 @@ const maxDepth = 32
 func toTable(m wire10.Map, depth int) (map[string]any, error) {
 	table := make(map[string]any, len(m))
 	for _, e := range m {
-		key, ok := keyText(e.Key)
+		key, ok := typed.StringOrSymbol(e.Key)
 		if !ok {
 			return nil, refuse(statusBadRequest, "unsupported argument %v: its name must be a string or a symbol", e.Key)
 		}

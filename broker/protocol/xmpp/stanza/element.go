@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // The namespaces of the stream.
@@ -64,12 +66,7 @@ func (e *Element) Attr(name string) string {
 
 // Child returns the first child with this namespace and name, or nil.
 func (e *Element) Child(space, name string) *Element {
-	for _, c := range e.Children {
-		if c.Space == space && c.Name == name {
-			return c
-		}
-	}
-	return nil
+	return xslices.Find(e.Children, func(c *Element) bool { return c.Space == space && c.Name == name })
 }
 
 // ChildText returns the text of the first matching child element, or "" if there is none.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // The limits of a History. The oldest record is dropped first. Its file is then unknown, so replicas set it aside.
@@ -59,10 +61,7 @@ func (h *History) Trim(q ident.ID, a *List, through uint64) {
 	if a.Pending != nil && a.Pending.First <= through {
 		t.reach = max(t.reach, a.Pending.Last)
 	}
-	if h.trimmed == nil {
-		h.trimmed = make(map[ident.ID]trim)
-	}
-	h.trimmed[q] = t
+	xmaps.Put(&h.trimmed, q, t)
 	h.lost = slices.DeleteFunc(h.lost, func(l Lost) bool { return l.Queue == q && l.First <= through })
 }
 
@@ -99,13 +98,8 @@ func (h *History) Lose(l Lost) { h.lost = appendBounded(h.lost, l, MaxLost) }
 func (h *History) Lost() []Lost { return h.lost }
 
 // Within returns the records of a lost segment and of its parts that were lost later.
-func (h *History) Within(f *File) (list []Lost) {
-	for _, l := range h.lost {
-		if f.Contains(&l.Segment) {
-			list = append(list, l)
-		}
-	}
-	return list
+func (h *History) Within(f *File) []Lost {
+	return xslices.Filter(h.lost, func(l Lost) bool { return f.Contains(&l.Segment) })
 }
 
 // Return drops the records that Within returns.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
 	"github.com/warrenmq/warren/internal/ordered"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // MaxFlows limits the number of flows per session. It is high enough for two flows per packet ID in each direction.
@@ -149,11 +150,8 @@ func (r *record) add(flows []Flow) {
 		if f.Kind != Replay {
 			continue
 		}
-		if r.data == nil {
-			r.data = make(map[FlowKey]string)
-		}
 		r.dataBytes += len(f.Data) - len(r.data[f.FlowKey])
-		r.data[f.FlowKey] = f.Data
+		xmaps.Put(&r.data, f.FlowKey, f.Data)
 	}
 }
 

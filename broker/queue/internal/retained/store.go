@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // maxExpiries limits the messages that one command expires.
@@ -66,11 +68,7 @@ func (s *View) Count(vhost string) uint64 {
 
 // VHosts returns the sorted names of the virtual hosts that may have retained messages.
 func (s *View) VHosts() []string {
-	names := make([]string, len(s.vhosts))
-	for i, x := range s.vhosts {
-		names[i] = x.vhost
-	}
-	return names
+	return xslices.Map(s.vhosts, func(x *Index) string { return x.vhost })
 }
 
 // Get returns the message of a topic, even if it has expired.
@@ -248,10 +246,7 @@ func (s *Store) RefsIn(lost map[uint64][]uint32) (refs []ident.Ref) {
 // TopicsAt returns the topics of the given messages, by virtual host. It examines every topic, which is acceptable because
 // it is only needed when messages are lost.
 func (s *View) TopicsAt(refs []ident.Ref) map[string][]string {
-	wanted := make(map[ident.Ref]bool, len(refs))
-	for _, ref := range refs {
-		wanted[ref] = true
-	}
+	wanted := xmaps.SetOf(refs)
 	topics := make(map[string][]string)
 	for _, x := range s.vhosts {
 		for topic, value := range x.topics.From("") {

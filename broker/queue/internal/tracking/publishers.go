@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Declaration is the latest declaration of a publisher reference. A stream refuses the reference's entries of any other generation.
@@ -59,15 +60,12 @@ func (p *Publishers) Need(name string) *Publisher {
 	if r := p.Use([]byte(name)); r != nil {
 		return r
 	}
-	if p.byName == nil {
-		p.byName = make(map[string]*list.Element)
-	}
 	if len(p.byName) >= MaxPublishers {
 		evicted := p.order.Remove(p.order.Front())
 		delete(p.byName, evicted.(*Publisher).Name)
 	}
 	r := &Publisher{NamedValue: NamedValue{Name: name}}
-	p.byName[name] = p.order.PushBack(r)
+	xmaps.Put(&p.byName, name, p.order.PushBack(r))
 	return r
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Decimal has the fields of topology.Decimal.
@@ -93,10 +94,7 @@ func Term(v any) string {
 	case nil:
 		return "undefined"
 	case []any:
-		parts := make([]string, len(v))
-		for i, e := range v {
-			parts[i] = fmt.Sprintf("{%s,%s}", Type(e), Term(e))
-		}
+		parts := xslices.Map(v, func(e any) string { return fmt.Sprintf("{%s,%s}", Type(e), Term(e)) })
 		return "[" + strings.Join(parts, ",") + "]"
 	case map[string]any:
 		parts := make([]string, 0, len(v))

@@ -2,6 +2,7 @@ package advanced
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -145,10 +146,5 @@ func Covers(key string) bool {
 
 // IsApplication reports whether a flag of the Erlang VM, without its hyphen, sets parameters that can matter to Warren.
 func IsApplication(name string) bool {
-	for _, app := range applications {
-		if app.name == name {
-			return true
-		}
-	}
-	return strings.HasPrefix(name, "rabbit") || name == "crypto"
+	return slices.ContainsFunc(applications, func(app application) bool { return app.name == name }) || strings.HasPrefix(name, "rabbit") || name == "crypto"
 }

@@ -2,9 +2,7 @@ package advanced
 
 import (
 	"net"
-	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/internal/erlang"
@@ -62,28 +60,14 @@ func hostText(term any) (string, bool) {
 	case erlang.Atom("any"):
 		return "0.0.0.0", true
 	}
-	parts, _ := term.(erlang.Tuple)
-	if len(parts) != 4 && len(parts) != 8 {
-		name, ok := erlang.Characters(term)
-		if !ok {
-			name, ok = erlang.Text(term)
-		}
-		return name, ok && name != "" && !strings.Contains(name, ",")
+	if address, ok := erlang.IPAddress(term); ok {
+		return address.String(), true
 	}
-	var octets []byte
-	for _, part := range parts {
-		digits, _ := part.(erlang.Number)
-		value, err := strconv.ParseUint(string(digits), 10, 2*len(parts))
-		if err != nil {
-			return "", false
-		}
-		if len(parts) == 8 {
-			octets = append(octets, byte(value>>8))
-		}
-		octets = append(octets, byte(value))
+	name, ok := erlang.Characters(term)
+	if !ok {
+		name, ok = erlang.Text(term)
 	}
-	address, ok := netip.AddrFromSlice(octets)
-	return address.String(), ok
+	return name, ok && name != "" && !strings.Contains(name, ",")
 }
 
 // ciphers converts a list of cipher suites, or their names in one string with colons.

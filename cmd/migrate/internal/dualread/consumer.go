@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // patience is how long to wait for a message that the queue should hold. The message may have expired or gone to another consumer.
@@ -149,9 +150,6 @@ func (c consumer10) read(ctx context.Context, each func(delivery) error) error {
 }
 
 func (c consumer10) Ack(tags []uint64) error {
-	ids := make([]uint32, len(tags))
-	for i, tag := range tags {
-		ids[i] = uint32(tag)
-	}
+	ids := xslices.Map(tags, func(tag uint64) uint32 { return uint32(tag) })
 	return c.Accept(ids)
 }

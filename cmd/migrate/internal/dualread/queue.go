@@ -101,10 +101,8 @@ func (q *Queue) Close(ctx context.Context) error {
 // visit attaches a consumer, reads one batch, and forwards the messages for which take returns true. It then closes the consumer and waits
 // until the source has requeued the other messages. After Cancel, visit returns io.EOF.
 func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, error), take func(*delivery) (bool, error)) error {
-	select {
-	case <-q.canceled:
+	if wait.Closed(q.canceled) {
 		return io.EOF
-	default:
 	}
 	ready, err := q.cfg.countReady(ctx)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // streamTimeout is the timeout for reading a message a second time, over the other protocol.
@@ -112,10 +113,7 @@ func (s *streamSource) readAhead(ctx context.Context, offset int64) (err error) 
 	if s.ahead, err = s.second.Receive(ctx); err != nil {
 		return err
 	}
-	tags := make([]uint64, len(s.ahead))
-	for i, m := range s.ahead {
-		tags[i] = m.Tag
-	}
+	tags := xslices.Map(s.ahead, func(m forward.Message) uint64 { return m.Tag })
 	return s.second.Ack(tags)
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // maxSteps bounds the search for one table. Each candidate can match the hash by accident, and the bound keeps that risk below 1 in 20,000.
@@ -49,10 +50,7 @@ func Guess(value any) (typed any, certain bool) {
 		}
 		return table, certain
 	case []any:
-		array := make([]any, len(v))
-		for i, item := range v {
-			array[i] = guess(item)
-		}
+		array := xslices.Map(v, guess)
 		return array, certain
 	}
 	all := readings(value)

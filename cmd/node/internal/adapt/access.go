@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/roster"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Limits implements roster.Limits with the meta group.
@@ -74,9 +75,7 @@ func (l LeasedLogins) LoginPassword(ctx context.Context, user, password string, 
 }
 
 func (l LeasedLogins) awaitLease(ctx context.Context) {
-	select {
-	case <-l.Meta.Ready():
-	default:
+	if !wait.Closed(l.Meta.Ready()) {
 		return // do not wait: a node that is still starting cannot get the metadata lease
 	}
 	lease, now := l.Meta.Lease(), time.Now()

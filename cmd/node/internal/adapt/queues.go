@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Queues implements core.Queues over the edge and the definitions.
@@ -52,12 +53,10 @@ func (q Queues) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) 
 func addConsumer[T any](ctx context.Context, definitions *cluster.Definitions, id queue.ID, add func() (T, error)) (T, error) {
 	s, err := add()
 	for tries := 0; errors.Is(err, leader.ErrDeleting) && tries < 100; tries++ { // a deletion of the queue is pending; retry for up to 3 s, which is enough for it to be resolved
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 30*time.Millisecond) {
 			return s, err
-		case <-time.After(30 * time.Millisecond):
-			s, err = add()
 		}
+		s, err = add()
 	}
 	if errors.Is(err, leader.ErrNoQueue) {
 		if _, cerr := definitions.Counts(ctx, id); cerr != nil { // Counts is called for its side effect: it creates the queue in its group if only the definition exists

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -32,14 +33,10 @@ type Balancer struct {
 
 // Run balances until ctx ends.
 func (b *Balancer) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.Next(sampleEvery):
-			b.step(ctx)
-		}
+	for wait.On(ctx, tick.Next(sampleEvery)) {
+		b.step(ctx)
 	}
+	return nil
 }
 
 func (b *Balancer) step(ctx context.Context) {

@@ -15,6 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
+	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -61,12 +63,10 @@ func (g *Grower) Run(ctx context.Context) error {
 		if len(g.left) > 0 {
 			every = growSoon
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.On(ctx, tick.Next(every)) {
 			return nil
-		case <-tick.Next(every):
-			g.step(ctx)
 		}
+		g.step(ctx)
 	}
 }
 
@@ -158,12 +158,8 @@ func (g *Grower) short() (found []shortQueue) {
 	if g.Meta.View(func(t *topology.Topology) { sizes = t.GroupSizes() }); len(sizes) == 0 {
 		return nil
 	}
-	led, nodes := g.Led(), 0
-	for _, n := range g.Meta.Nodes() {
-		if g.Fit(n.ID) {
-			nodes++
-		}
-	}
+	led := g.Led()
+	nodes := xslices.Count(g.Meta.Nodes(), func(n meta.Node) bool { return g.Fit(n.ID) })
 	for _, from := range g.Meta.Groups() {
 		if sizes[from.ID] == 0 || !slices.Contains(led, from.ID) {
 			continue

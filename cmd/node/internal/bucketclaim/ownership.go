@@ -169,12 +169,7 @@ func (o *Ownership) write(ctx context.Context, f func() error) error {
 }
 
 func (o *Ownership) isLoaded() bool {
-	select {
-	case <-o.loaded:
-		return true
-	default:
-		return false
-	}
+	return wait.Closed(o.loaded)
 }
 
 // Doubt returns the reason why the cluster may not own its objects, or "". A nil Ownership has none.

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cmd/node/internal/bucketclaim"
 	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Tiering collects the statistics of the object store and of tiered streams. A node without a store reports them too, because it can
@@ -24,10 +25,7 @@ func (t Tiering) Collect(f *metrics.Families) {
 	f.Gauge("warren_object_store_cache_bytes", "Memory that this node uses to cache remote stream messages.", float64(t.Host.ObjectCacheBytes()))
 	f.Gauge("warren_object_store_ownership_in_doubt", "1 if this node neither uploads nor deletes objects, because its cluster may be a copy of another.",
 		gauge(t.Claim.Doubt() != ""))
-	var groups []group.TieringStatus
-	for _, g := range t.Host.Groups() {
-		groups = append(groups, g.Tiering())
-	}
+	groups := xslices.Map(t.Host.Groups(), func(g *group.Group) group.TieringStatus { return g.Tiering() })
 	addTiering(f, groups)
 	addScrub(f, groups)
 }

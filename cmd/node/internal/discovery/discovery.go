@@ -63,12 +63,7 @@ func (w SeedWriter) Run(ctx context.Context) error {
 	w.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(changed) })
 	defer w.Members.Watch(func(membership.Event) { wait.Signal(changed) })()
 	kept := w.Saved
-	for {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.On(ctx, changed) {
 		others := make(map[string]string)
 		for _, node := range w.Meta.Nodes() {
 			if m, _ := w.Members.Member(node.ID); node.Name != w.Name {
@@ -83,4 +78,5 @@ func (w SeedWriter) Run(ctx context.Context) error {
 			kept = now
 		}
 	}
+	return nil
 }

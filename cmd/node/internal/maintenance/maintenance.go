@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -119,12 +120,7 @@ func (d *Drainer) withdraw(ctx context.Context) {
 // connections. A single attempt is not enough: a handshake may complete late, the node may win an election, or a peer may become eligible
 // when its disk alarm clears.
 func (d *Drainer) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-tick.Next(maintenanceEvery):
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.On(ctx, tick.Next(maintenanceEvery)) {
 		switch {
 		case d.cfg.Ineligible.Is(nodestate.Maintenance):
 			d.withdraw(ctx)
@@ -134,6 +130,7 @@ func (d *Drainer) Run(ctx context.Context) error {
 			d.transferFromSlowNode(ctx)
 		}
 	}
+	return nil
 }
 
 // transferQueueGroups transfers the leadership of queue groups during a disk alarm. The meta group writes little data, so the node may keep

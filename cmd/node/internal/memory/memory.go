@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -63,12 +64,7 @@ func (m *Monitor) Measure(use budget.Use, bytes func() int64) {
 func (m *Monitor) Run(ctx context.Context) error {
 	before := m.Budget.Status()
 	var warned [len(before.Uses)]time.Time
-	for {
-		select {
-		case <-tick.Next(time.Second):
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.On(ctx, tick.Next(time.Second)) {
 		for _, g := range m.gauges {
 			g.account.Set(g.bytes())
 		}
@@ -86,6 +82,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		}
 		before = now
 	}
+	return nil
 }
 
 // Collect adds the metrics of the budget.

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -77,12 +78,7 @@ func Memory(replicas []*group.Group) (bytes int64) {
 // group. This finds every ended session, even if the session ended while its queue group had no leader.
 func (s *Store) Run(ctx context.Context) error {
 	positions := make(map[uint64]queue.ProducerID)
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.Next(cleanupEvery):
-		}
+	for wait.On(ctx, tick.Next(cleanupEvery)) {
 		if s.Meta.Pair().Get().Closed { // a standby may have a session's records before it has the session
 			continue
 		}
@@ -92,6 +88,7 @@ func (s *Store) Run(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // cleanUp scans a group's records from the given position and returns the start position for the next round. A round stops at the first

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/balancing"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/moveplan"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Balancer implements management.Balancer. It translates between node names and ServerIDs.
@@ -79,10 +80,5 @@ func (b Balancer) Ineligible(name string) string {
 
 // running finds a running node by name. It returns the zero Node if there is none.
 func (b Balancer) running(name string) meta.Node {
-	for _, node := range b.Meta.Nodes() {
-		if node.Name == name && b.View.Alive(node.ID) {
-			return node
-		}
-	}
-	return meta.Node{}
+	return xslices.Find(b.Meta.Nodes(), func(node meta.Node) bool { return node.Name == name && b.View.Alive(node.ID) })
 }

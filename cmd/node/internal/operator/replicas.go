@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Queues implements management.Queues.
@@ -94,10 +95,7 @@ func (r Replicas) Recover(ctx context.Context, group uint64) (management.Remains
 }
 
 func recoveryPlan(r meta.RecoveryPlan) management.Remains {
-	missing := make([]string, len(r.Missing))
-	for i, id := range r.Missing {
-		missing[i] = security.NodeName(id)
-	}
+	missing := xslices.Map(r.Missing, security.NodeName)
 	plan := management.Remains{Group: r.Group, Missing: missing, Heir: security.NodeName(r.Heir), UnreadableEntries: r.UnreadableEntries}
 	plan.LostSegments, plan.LostMessages = r.Segments.Unavailable, r.Segments.Messages
 	for _, id := range r.Corrupt {

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Status returns the same status as the control socket.
@@ -105,11 +106,7 @@ func (r *Replication) WithQueues() control.Status {
 
 // Digests returns a checksum of each local replica's state, for comparison with other nodes. It is slow.
 func (r *Replication) Digests() []group.Digest {
-	digests := []group.Digest{}
-	for _, g := range r.Host.Groups() {
-		digests = append(digests, g.Digest())
-	}
-	return digests
+	return xslices.Map(r.Host.Groups(), func(g *group.Group) group.Digest { return g.Digest() })
 }
 
 // Replication reports the state of the cluster and of the local replicas.

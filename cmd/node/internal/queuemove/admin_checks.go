@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -77,13 +78,8 @@ func (p *proposal) refuse(format string, args ...any) error {
 	return refusal("cannot move queue '%s' in vhost '%s': %s", p.queue.Name, p.queue.VHost, fmt.Sprintf(format, args...))
 }
 
-func (a *Admin) alive(ids []string) (count int) {
-	for _, id := range ids {
-		if a.Nodes.Alive(id) {
-			count++
-		}
-	}
-	return count
+func (a *Admin) alive(ids []string) int {
+	return xslices.Count(ids, a.Nodes.Alive)
 }
 
 func (a *Admin) checkLeader(p *proposal, n meta.Node) error {

@@ -121,10 +121,8 @@ func (m *Mover) follow(ctx context.Context, moving []*topology.Queue, moves *syn
 		ctx, stop := context.WithCancel(ctx)
 		m.running[q.ID] = runningMove{q.Move().Number, stop}
 		moves.Go(func() {
-			select {
-			case <-engine.Ended():
+			if wait.On(ctx, engine.Ended()) {
 				stop()
-			case <-ctx.Done():
 			}
 		})
 		moves.Go(func() {

@@ -78,10 +78,7 @@ func (s *sender) run(ctx context.Context) {
 			s.send(ctx, batch)
 			continue
 		}
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-		}
+		wait.On(ctx, s.wake)
 	}
 	s.mu.Lock()
 	s.stopped = true

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -25,12 +26,7 @@ type upkeep struct {
 }
 
 func (u *upkeep) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.Next(upkeepEvery):
-		}
+	for wait.On(ctx, tick.Next(upkeepEvery)) {
 		err := u.round(ctx)
 		if err != nil {
 			u.store.cfg.Logger.Debug("maintenance of retained MQTT messages was interrupted; will retry", "error", err)
@@ -85,9 +81,7 @@ func (u *upkeep) finishForwards(ctx context.Context, log leader.Log) error {
 // expire removes the expired messages. It waits for the cluster's time, because this node's own clock may be wrong.
 func (u *upkeep) expire(ctx context.Context, log leader.Log) error {
 	s := u.store
-	select {
-	case <-s.cfg.ClockReady:
-	default:
+	if !wait.Closed(s.cfg.ClockReady) {
 		return nil
 	}
 	now := milliseconds(s.cfg.Now())

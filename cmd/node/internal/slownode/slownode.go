@@ -67,9 +67,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	probing.Go(func() { w.probeSlowDisk(ctx) })
 	for {
 		due := time.Now().Add(tick.Until(pollInterval))
-		select {
-		case <-time.After(time.Until(due)):
-		case <-ctx.Done():
+		if !wait.On(ctx, time.After(time.Until(due))) {
 			return nil
 		}
 		now, nodes := time.Now(), w.cfg.Meta.Nodes()
