@@ -301,7 +301,7 @@ func (c *setDelivery) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	s.awaitRemovals(q, q.next > c.last+1)
 	delete(s.presettled, q.id)
 	if c.presettled.First > 0 && !q.settings.Stream { // no leader has term 0, so the next one removes the messages
-		xmaps.Put((*map[ID]presettledRange)(&s.presettled), q.id, presettledRange{Range: c.presettled})
+		xmaps.Put(&s.presettled, q.id, presettledRange{Range: c.presettled})
 		s.trimPresettled(q.id)
 	}
 	return Applied

@@ -63,8 +63,7 @@ func (p publisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message,
 }
 
 func beginPublish(from parent, to []queue.ID, m *queue.Message) *trace.Span {
-	exchange := m.Exchange
-	exchange = cmp.Or(exchange, "amq.default")
+	exchange := cmp.Or(m.Exchange, "amq.default")
 	return begin(from, "publish "+exchange, trace.Span_SPAN_KIND_SERVER,
 		text("messaging.operation.name", "publish"), text("messaging.destination.name", exchange),
 		text("messaging.rabbitmq.destination.routing_key", m.RoutingKey),

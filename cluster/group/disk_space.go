@@ -165,7 +165,7 @@ func (h *Host) fail(group uint64, err error) {
 // stopForDisk ends Run with err.
 func (h *Host) stopForDisk(err error) {
 	h.failing.Store(true)
-	wait.TrySend(h.failed, err) // Run is already stopping
+	wait.TrySend(h.failed, err) // dropped if Run is already stopping
 }
 
 // failureStopTimeout limits the wait for groups to stop after a disk failure. The limit is needed because the disk may hang.

@@ -90,7 +90,7 @@ func (h *Host) Transfer(group uint64, to string) {
 
 // requestTransfer asks Group.rebalance to transfer leadership to the given node, or to the preferred node if "to" is empty.
 func (g *Group) requestTransfer(to string) {
-	wait.TrySend(g.transferRequests, to) // a request is already waiting
+	wait.TrySend(g.transferRequests, to) // dropped if a request is already waiting
 }
 
 // transferCandidates returns the nodes that this leader may hand leadership to when rebalancing. Normally that is only the preferred node.

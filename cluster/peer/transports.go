@@ -102,7 +102,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	pb.RegisterRaftServer(server, demoteService{ts})
 	cfg.Conns.serve(server)
 	failOver := func(serverID string) {
-		wait.TrySend(ts.dead, serverID) // the channel is full because many nodes died at once; rely on election timeouts
+		wait.TrySend(ts.dead, serverID) // dropped if many nodes died at once; election timeouts then take over
 	}
 	cfg.Conns.watchSuspect(failOver)
 	cfg.Conns.WatchDead(failOver)

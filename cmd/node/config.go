@@ -312,16 +312,13 @@ type Stable interface {
 }
 
 func (c Config) withDefaults() Config {
-	text := func(field *string, value string) {
-		defaults.Set(field, value)
-	}
-	text(&c.Version, "dev")
-	text(&c.Listen, ":5672")
-	text(&c.Gossip, "127.0.0.1:7946")
-	text(&c.Peer, "127.0.0.1:7947")
-	text(&c.Product, "RabbitMQ")
-	text(&c.ProductVersion, "4.2.0")
-	text(&c.ClusterName, "warren")
+	defaults.Set(&c.Version, "dev")
+	defaults.Set(&c.Listen, ":5672")
+	defaults.Set(&c.Gossip, "127.0.0.1:7946")
+	defaults.Set(&c.Peer, "127.0.0.1:7947")
+	defaults.Set(&c.Product, "RabbitMQ")
+	defaults.Set(&c.ProductVersion, "4.2.0")
+	defaults.Set(&c.ClusterName, "warren")
 	c.First, c.Protocols = c.First.withDefaults(), c.Protocols.withDefaults()
 	defaults.Set(&c.LoopbackUsers, auth.DefaultLoopbackUsers())
 	defaults.Set(&c.StallTimeout, stall.DefaultTimeout)

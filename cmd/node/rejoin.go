@@ -75,8 +75,10 @@ func (b *builder) runMeta(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	if b.discovery.Expect == 1 && b.discovery.Seeded && b.view.ClusterID() == "" && !wait.On(ctx, b.cluster.Members.Searched()) {
-		return nil
+	if b.discovery.Expect == 1 && b.discovery.Seeded && b.view.ClusterID() == "" {
+		if !wait.On(ctx, b.cluster.Members.Searched()) {
+			return nil
+		}
 	}
 	err := b.cluster.Meta.Run(ctx)
 	if !errors.Is(err, meta.ErrReplaced) || b.dir == nil {

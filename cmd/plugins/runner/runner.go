@@ -291,7 +291,7 @@ func (r *Runner) commit(next state, serving bool) {
 func (r *Runner) watch(s *scope, name string, serve func() error) {
 	s.active.Go(func() {
 		if err := serve(); s.ctx.Err() == nil {
-			wait.TrySend(r.failed, errors.Join(fmt.Errorf("%s listener stopped unexpectedly", name), err)) // the node is already stopping
+			wait.TrySend(r.failed, errors.Join(fmt.Errorf("%s listener stopped unexpectedly", name), err)) // dropped if the node is already stopping
 		}
 	})
 }
