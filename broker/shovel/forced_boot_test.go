@@ -53,6 +53,7 @@ func TestAfterAForcedBootAShovelSkipsOnlyWhatItHasForwarded(t *testing.T) {
 		"another cluster":        {stored{4, 5}, identity("c", "d"), []stored{{0, 1}, {1, 2}}, epoch + 2, 0},
 		"reused offsets":         {stored{4, 5}, identity("c", "b"), []stored{{0, 1}, {1, 7}}, epoch + 2, 0},
 		"another survivor":       {stored{epoch + 4, 5}, identity("c", "b"), []stored{{0, 1}, {1, 2}}, 2*epoch + 2, 0},
+		"one in the same epoch":  {stored{epoch + 3, 5}, identity("c", "b"), []stored{{0, 1}, {epoch + 1, 2}, {epoch + 2, 3}, {epoch + 3, 4}}, epoch + 4, 0},
 		"another, longer one":    {stored{epoch + 1, 5}, identity("c", "b"), []stored{{0, 1}, {1, 2}, {2, 2}}, epoch + 3, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

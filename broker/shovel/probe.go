@@ -92,7 +92,7 @@ func (c *cursor) recognize(ctx context.Context, end origin.Origin) error {
 func (c *cursor) resumeAfterSurvivor(ctx context.Context, next int64) error {
 	at := &c.head.position
 	lost := int64(queue.Distance(0, uint64(at.Next))) - int64(queue.Distance(0, uint64(next)))
-	if lost <= 0 || lost >= at.Next {
+	if lost <= 0 || lost >= at.Next || next+lost <= at.Next { // the last means that the epoch is not a later one
 		return c.rewind(0)
 	}
 	kept, err := c.read(ctx, at.Next-lost-1, rereadTimeout)
