@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/erasedlog"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/xslices"
 )
@@ -99,6 +100,9 @@ func (h *Host) enterEpoch(stable raft.StableStore, epoch RecoveryEpoch) error {
 	stamp, errStamp := storedNumber(stable, keyEpochStamp)
 	if err = errors.Join(err, errStamp); err == nil && stamp != 0 { // a crash must not leave the new number with the old stamp, which peers refuse
 		err = stable.SetUint64(keyEpochStamp, 0)
+	}
+	if err == nil && number > epoch.Number { // the erased log is from an abandoned history, and its terms are too high
+		err = erasedlog.Release(stable)
 	}
 	if err == nil && number != epoch.Number { // within one number, the term must not go back
 		if err = stable.SetUint64(keyTerm, peer.FirstTerm(epoch.Number)); err == nil {

@@ -121,18 +121,23 @@ var ErrMoving = errors.New("replicas are being moved")
 // learners records when the leader first saw each non-voter. It is owned by the goroutine that calls Move.
 type learners struct {
 	term  uint64
-	since map[string]time.Time
+	since map[string]sighting
+}
+
+type sighting struct {
+	at   time.Time
+	last uint64 // the leader's last index at that time
 }
 
 // seen records the current non-voters in the given term, and forgets all other members.
-func (l *learners) seen(term uint64, now []string) {
+func (l *learners) seen(term, last uint64, now []string) {
 	if l.term != term || l.since == nil {
-		l.term, l.since = term, make(map[string]time.Time)
+		l.term, l.since = term, make(map[string]sighting)
 	}
-	maps.DeleteFunc(l.since, func(id string, _ time.Time) bool { return !slices.Contains(now, id) })
+	maps.DeleteFunc(l.since, func(id string, _ sighting) bool { return !slices.Contains(now, id) })
 	for _, id := range now {
 		if _, known := l.since[id]; !known {
-			l.since[id] = time.Now()
+			l.since[id] = sighting{time.Now(), last}
 		}
 	}
 }
@@ -141,8 +146,8 @@ func (l *learners) seen(term uint64, now []string) {
 // member may have been removed, wiped and added again since.
 func (g *Group) learned(id string) bool {
 	since, known := g.learners.since[id]
-	_, at := g.transport.LastIndex(id)
-	return known && at.After(since) && g.follows(id)
+	index, at := g.transport.LastIndex(id)
+	return known && at.After(since.at) && index >= since.last && g.follows(id) // an erased replica may not vote while it is empty
 }
 
 // Move changes the group's membership by one step toward the target replica set. It acts only on the leader, and returns ErrMoving while
@@ -156,7 +161,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 		return nil
 	}
 	s := g.Status()
-	g.learners.seen(s.Term, s.Learners)
+	g.learners.seen(s.Term, g.raft.LastIndex(), s.Learners)
 	for _, id := range slices.Concat(s.Learners, s.Replicas) {
 		if slices.Contains(gone, id) && id != g.host.cfg.Self {
 			return g.remove(id) // no majority check is needed, because a member that is gone would never vote again anyway

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/cluster/internal/erasedlog"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -22,14 +21,10 @@ type raftLog struct {
 	completeEntries
 	group *Group
 	times entryTimes
-	votes erasedlog.Guard
 	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
 	lost  atomic.Pointer[error]     // error that caused the replica's isolation
 	cut   sync.Once                 // isolates the replica; concurrent reads block until that is done, so no fake no-op entry reaches a peer
 }
-
-// CheckVote lets the transport refuse pre-votes too; see peer.Transport.Attach.
-func (l *raftLog) CheckVote() error { return l.votes.CheckVote() }
 
 // readPause is the delay after a failed read. During a leadership transfer, Raft retries a failed read at once, so without the delay it
 // would spin until the election timeout.

@@ -144,6 +144,9 @@ func (h *Host) Discard(id uint64) error {
 
 // Delete is like Host.Discard, but needs no permission from a leader. The caller must have checked that nothing needs the data of g.
 func Delete(g *Group) error {
+	if err := erasedlog.Release(g.stable); err != nil { // it is still a voter, whose vote the group needs if it is listed again
+		return err
+	}
 	if err := g.stable.SetUint64(keyDiscardStep, stepRemoved); err != nil {
 		return err
 	}
@@ -363,14 +366,14 @@ func (h *Host) discardSteps(ctx context.Context, id uint64) error {
 		if err != nil || isSource {
 			return err
 		}
+		entries, _ := h.entries(id) // a corrupt replica must be erased too, so Record accepts that either one cannot be opened
+		snapshots, _ := h.cfg.Snapshots(id)
+		if err := erasedlog.Record(stable, entries, snapshots); err != nil {
+			return err
+		}
 		if err := stable.SetUint64(keyDiscardStep, stepRemoved); err != nil {
 			return err
 		}
-	}
-	entries, _ := h.entries(id) // a corrupt replica must be erased too, so Record accepts that either one cannot be opened
-	snapshots, _ := h.cfg.Snapshots(id)
-	if err := erasedlog.Record(stable, entries, snapshots); err != nil {
-		return err
 	}
 	if err := h.cfg.Wipe(id); err != nil {
 		return fmt.Errorf("delete replica data: %w", err)

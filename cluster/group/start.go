@@ -42,8 +42,8 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore, erased bo
 		}
 	}()
 	store := &raftLog{completeEntries: g.entries, group: g}
-	store.votes = erasedlog.Guard{StableStore: g.stable, Erased: erased, Raft: store.raft.Load}
-	stable := &termguard.Store{StableStore: &store.votes, Failed: func(err error) {
+	votes := &erasedlog.Guard{StableStore: g.stable, Erased: erased, Raft: store.raft.Load}
+	stable := &termguard.Store{StableStore: votes, Failed: func(err error) {
 		g.isCutOff.Store(true)
 		g.host.stopForDisk(fmt.Errorf("group %d: store the Raft term: %w", g.id, err))
 	}}
@@ -55,7 +55,7 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore, erased bo
 	if lost := store.lost.Load(); lost != nil {
 		return errors.Join(fmt.Errorf("%w: %w", errCorruptReplica, *lost), g.raft.Shutdown().Error())
 	}
-	g.transport.Attach(g.raft, store)
+	g.transport.Attach(g.raft, erasedlog.Log{LogStore: store, Guard: votes})
 	return nil
 }
 

@@ -43,7 +43,8 @@ type simCluster struct {
 	lazy     atomic.Bool     // pauses simulateMoves
 	unaware  atomic.Bool     // if set, gossip reports every node as alive
 
-	refusesTransfer func(to raft.ServerID) bool // may be set before the nodes start
+	refusesTransfer func(to raft.ServerID) bool     // may be set before the nodes start
+	attached        func(*raft.Raft, raft.LogStore) // if set, gets the calls of Attach
 }
 
 type simNode struct {
@@ -241,6 +242,9 @@ func (n *simNode) start() {
 	cfg.Transport, cfg.Conns, cfg.Members = n.transport, n, n.members
 	if n.c.refusesTransfer != nil {
 		cfg.Transport = refusingTransfers{n.transport, n.c.refusesTransfer}
+	}
+	if n.c.attached != nil {
+		cfg.Transport = attaching{n.transport, n.c.attached}
 	}
 	m, err := New(cfg)
 	if err != nil {

@@ -96,3 +96,32 @@ func TestNodeThatLostItsMetadataWaitsForItsOwnCluster(t *testing.T) {
 		eventually(t, time.Minute, "its own cluster", func() bool { return isReady(forgetful.running()) })
 	})
 }
+
+type attaching struct {
+	*raft.InmemTransport
+	attach func(*raft.Raft, raft.LogStore)
+}
+
+func (a attaching) Attach(r *raft.Raft, log raft.LogStore) { a.attach(r, log) }
+
+// A node that has lost its log reopens as a new one does. A voter that was down has missed its demotion, and would count its vote.
+func TestANodeDoesNotVoteWhileItsLogIsEmpty(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		type voter interface {
+			CheckVote(term, index uint64) error
+		}
+		voters := make(chan voter, 3)
+		c.attached = func(r *raft.Raft, log raft.LogStore) {
+			v := log.(voter)
+			if voters <- v; r.LastIndex() == 0 && v.CheckVote(9, 99) == nil {
+				t.Error("a node with an empty log would vote")
+			}
+		}
+		c.startThreeVoters(nil)
+		for range 3 {
+			if err := (<-voters).CheckVote(9, 99); err != nil {
+				t.Errorf("a voter would not vote: %v", err)
+			}
+		}
+	})
+}

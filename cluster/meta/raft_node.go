@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/erasedlog"
 	"github.com/warrenmq/warren/cluster/internal/storedlog"
 	"github.com/warrenmq/warren/cluster/internal/termguard"
 	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
@@ -78,7 +79,8 @@ func (rn *raftNode) openRaft() (*raft.Raft, error) {
 		}
 		return nil, fmt.Errorf("open the meta group: %w", err)
 	}
-	rn.transport.Attach(r, st.Log)
+	votes := &erasedlog.Guard{StableStore: st.Stable, Erased: true, Raft: rn.raft.Load} // a voter's log is empty only if it was lost
+	rn.transport.Attach(r, erasedlog.Log{LogStore: st.Log, Guard: votes})
 	return r, nil
 }
 
@@ -93,9 +95,7 @@ func (rn *raftNode) firstConfiguration(conf *raft.Config) error {
 	if snaps, err := st.Snapshots.List(); err != nil || len(snaps) > 0 {
 		return err
 	}
-	first := raft.Configuration{Servers: []raft.Server{{
-		Suffrage: raft.Voter, ID: conf.LocalID, Address: raft.ServerAddress(conf.LocalID),
-	}}}
+	first := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: conf.LocalID, Address: raft.ServerAddress(conf.LocalID)}}}
 	if err := st.Stable.SetUint64([]byte("CurrentTerm"), 1); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ const electionPatience = 10 * time.Second
 
 var (
 	errAwaitsVoter = errors.New("waiting for a running voter to report its log")
-	errAbstains    = status.Error(codes.FailedPrecondition, "the replica was erased, or is newer than those that its cluster has continued from; it lets the other voters elect a leader first")
+	errAbstains    = status.Error(codes.FailedPrecondition, "the node's disk is newer than those that its cluster has continued from; it lets the other voters elect a leader first")
 )
 
 // firstElection holds a replica's state for the rules above.
@@ -46,11 +46,6 @@ type firstElection struct {
 func (ts *Transports) Abstain() { ts.abstained.set() }
 
 func (t *Transport) abstains() bool {
-	if t.raft.Load() != nil {
-		if log, ok := t.entries.(interface{ CheckVote() error }); ok && log.CheckVote() != nil {
-			return true
-		}
-	}
 	return !t.first.joined.Load() && t.all.abstained.within(electionPatience)
 }
 

@@ -65,7 +65,7 @@ func newTransport(all *Transports, group uint64) *Transport {
 
 // Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Until then, the transport cannot
 // acknowledge heartbeats, hold a lease, fail over quickly, or promptly send entries that did not fit in Raft's request.
-// If the log has a method CheckVote, the replica takes part in no pre-vote while that method fails.
+// If the log has a method CheckVote, the replica votes only for the candidates that it accepts; see package erasedlog.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.entries, t.divergence.opened = entries, positionOf(r)
 	t.raft.Store(r)
@@ -234,9 +234,20 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		return &pb.RaftVoteAnswer{Term: required, RaiseTerm: true}, nil // an older candidate adopts the term, and tries again later
 	}
 	from := header(caller.ServerID)
+	attached := t.raft.Load()
+	if attached == nil {
+		return nil, status.Errorf(codes.Unavailable, "the replica of group %d is starting", t.group)
+	}
+	if log, ok := t.entries.(interface {
+		CheckVote(term, index uint64) error
+	}); ok {
+		if err := log.CheckVote(r.LastLogTerm, r.LastLogIndex); err != nil {
+			return nil, status.Error(codes.FailedPrecondition, err.Error())
+		}
+	}
 	// Raft refuses a candidate that is not a voter in the local configuration. That may be stale, and the group would then stay without a
 	// leader although a majority runs. Raft uses the ID only for this check, and records its vote by address.
-	if attached := t.raft.Load(); attached != nil && !r.LeadershipTransfer {
+	if !r.LeadershipTransfer {
 		from.ID = []byte(append(t.voters(attached), caller.ServerID)[0]) // any known voter
 	}
 	if r.PreVote {

@@ -1,6 +1,7 @@
 package erasedlog
 
 import (
+	"errors"
 	"io"
 	"sync/atomic"
 	"testing"
@@ -50,5 +51,24 @@ func TestAReplicaThatReplaysItsOldLogDoesNotElectItself(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// A replica can be a voter before it has caught up, so it must elect a candidate that lacks nothing.
+func TestAnEmptyReplicaVotesAsItsErasedLogWould(t *testing.T) {
+	g := &Guard{StableStore: raft.NewInmemStore(), Erased: true, Raft: func() *raft.Raft { return nil }}
+	if g.CheckVote(9, 99) == nil {
+		t.Error("it votes although the end of its erased log is unknown")
+	}
+	if err := Record(g, logUpTo(t, position{3, 10}), nil); err != nil {
+		t.Fatal(err)
+	}
+	for candidate, wins := range map[position]bool{{3, 9}: false, {2, 20}: false, {3, 10}: true, {4, 6}: true} {
+		if err := g.CheckVote(candidate.term, candidate.index); (err == nil) != wins {
+			t.Errorf("a candidate at %+v gets %v", candidate, err)
+		}
+	}
+	if err := errors.Join(Release(g), g.CheckVote(1, 1)); err != nil {
+		t.Errorf("after Release: %v", err)
 	}
 }
