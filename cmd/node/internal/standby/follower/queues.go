@@ -1,13 +1,11 @@
 package follower
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -193,15 +191,10 @@ func (o *ownQueues) commit(ctx context.Context, group uint64, commands ...queue.
 
 // each runs a step for all groups at once, with each group's index in the list. It returns the error of the first group that has one.
 func each(groups []uint64, step func(i int) error) error {
-	errs := make([]error, len(groups))
-	var steps sync.WaitGroup
-	for i, id := range groups {
-		steps.Go(func() {
-			if err := step(i); err != nil {
-				errs[i] = fmt.Errorf("queue group %d of the standby: %w", id, err)
-			}
-		})
-	}
-	steps.Wait()
-	return cmp.Or(errs...)
+	return round.Each(groups, len(groups), func(i int, id uint64) error {
+		if err := step(i); err != nil {
+			return fmt.Errorf("queue group %d of the standby: %w", id, err)
+		}
+		return nil
+	})
 }

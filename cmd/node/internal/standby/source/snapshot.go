@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -223,15 +222,10 @@ func rotated[T any](list []T, at time.Time) []T {
 
 // each runs a step in all groups at once, and returns the error of the first group that has one.
 func each(groups []*groupCapture, step func(*groupCapture) error) error {
-	errs := make([]error, len(groups))
-	var steps sync.WaitGroup
-	for i, g := range groups {
-		steps.Go(func() {
-			if err := step(g); err != nil {
-				errs[i] = g.failed(err)
-			}
-		})
-	}
-	steps.Wait()
-	return cmp.Or(errs...)
+	return round.Each(groups, len(groups), func(_ int, g *groupCapture) error {
+		if err := step(g); err != nil {
+			return g.failed(err)
+		}
+		return nil
+	})
 }
