@@ -50,6 +50,7 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 			b.header.Definitions = standby.MarkRetainedSince(text, since)
 		}
 		origin := c.Origin()
+		b.header.Definitions = standby.MarkOverlapping(b.header.Definitions, c.Overlapping())
 		if b.header.ID = origin.BackupID; origin.NothingToSave {
 			b.backupContents, b.header.Definitions = backupContents{}, standby.MarkUnreplicated([]byte("{}"))
 		}

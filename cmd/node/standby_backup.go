@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -26,8 +27,9 @@ import (
 // originCapture is a capture of unreplicated messages.
 type originCapture struct {
 	management.Capture
-	origin standby.Origin
-	copied *unreplicated.Copied
+	origin      standby.Origin
+	copied      *unreplicated.Copied
+	overlapping []string
 }
 
 var _ standby.OriginCapture = originCapture{}
@@ -35,6 +37,8 @@ var _ standby.OriginCapture = originCapture{}
 func (c originCapture) Origin() standby.Origin { return c.origin }
 
 func (c originCapture) Overlap(id uint64) standby.Overlap { return c.copied.Overlap(queue.ID(id)) }
+
+func (c originCapture) Overlapping() []string { return c.overlapping }
 
 func (c originCapture) Retained() (uint64, time.Time) { return c.copied.Retained() }
 
@@ -76,12 +80,14 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 			c.Close()
 			return nil, time.Time{}, err
 		}
-		positions := make(map[queue.ID]queue.Position, len(ids))
-		for _, id := range ids { // a zero position selects all messages, but no state that an append refuses
-			positions[id] = copied.Positions[id]
+		positions, overlapping := make(map[queue.ID]queue.Position, len(queues)), []string{}
+		for _, q := range queues { // a zero position selects all messages, but no state that an append refuses
+			if positions[q.ID] = copied.Positions[q.ID]; copied.MayRepeat(q.ID) {
+				overlapping = append(overlapping, standby.QueueKey(q.VHost, cmp.Or(q.Delays, q.Keeps, q.Name), q.Hidden()))
+			}
 		}
 		c.SkipCopied(positions)
-		return originCapture{c, origin, &copied}, copied.RecoveryPoint, nil
+		return originCapture{c, origin, &copied, overlapping}, copied.RecoveryPoint, nil
 	}
 }
 

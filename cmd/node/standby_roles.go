@@ -53,9 +53,13 @@ func (c pairedCluster) HasUser(name string) bool {
 	return exists
 }
 
+func (c pairedCluster) LastQueueID() (last int64) {
+	c.b.cluster.Meta.View(func(t *topology.Topology) { last = int64(t.LastID()) })
+	return last
+}
+
 func (c pairedCluster) PastQueueIDs() int64 {
-	var past queue.ID
-	c.b.cluster.Meta.View(func(t *topology.Topology) { past = t.LastID() })
+	past := queue.ID(c.LastQueueID())
 	groups := c.Groups() // a queue in a later group has a later ID
 	c.b.cluster.Meta.View(func(t *topology.Topology) {
 		for _, group := range groups {

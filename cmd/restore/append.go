@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/level"
@@ -38,12 +39,33 @@ func (r *run) planAppend(ctx context.Context, saved export, c cluster) (plan, er
 	}
 	p.after = newModel(c.definitions, p.definitions)
 	p.warnOfExpiringQueues()
+	p.warnOfRepeats(saved.overlapping)
 	r.result.Differences = differences(saved, c.export, p.definitions, pair.LocalUsers)
 	if n := r.unflagged(); n > 0 && r.summary.Header.Level < level.Sixth { // a newer source adds a header to possible duplicates
 		p.warnings = append(p.warnings, fmt.Sprintf("%d message(s) may be duplicates without the redelivered flag, "+
 			"because they are in streams, scheduled, delayed or waiting to be dead-lettered", n))
 	}
 	return p, p.checkLimits(c)
+}
+
+// warnOfRepeats names the queues whose messages the cluster may have received as a standby.
+func (p *plan) warnOfRepeats(overlapping []string) {
+	const maxNamed = 100
+	var names []string
+	slices.Sort(overlapping)
+	for _, q := range p.queues {
+		if _, found := slices.BinarySearch(overlapping, standby.QueueKey(q.VHost, q.Name.Name, q.Exchange)); found && q.Messages > 0 {
+			names = append(names, fmt.Sprintf("%v (up to %d message(s))", q.Name, q.Messages))
+		}
+	}
+	if more := len(names) - maxNamed; more > 0 {
+		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more))
+	}
+	if len(names) > 0 {
+		p.warnings = append(p.warnings, "appended messages may repeat copied ones, which consumers may have processed: "+strings.Join(names, ", ")+
+			". The new primary cannot tell which of them it has received. Possible reasons: the queue was deleted or replaced there (as by restore "+
+			"--overwrite), it or a queue that it feeds has lost messages there, or a cluster was recovered by force or from a copy of its disks")
+	}
 }
 
 // warnOfExpiringQueues warns about the queues that can be deleted with their messages before the append has ended.

@@ -293,3 +293,22 @@ func TestAnAppendCannotChangeOffsetsOrCheckpoints(t *testing.T) {
 		}
 	}
 }
+
+func TestTheListOfQueuesThatMayRepeatMessagesIsBounded(t *testing.T) {
+	var p plan
+	var keys []string
+	for i := range 104 { // the first queue has no messages, and the last has no overlap
+		name := fmt.Sprint("\xff", i)
+		p.queues = append(p.queues, restore.Queue{Name: restore.Name{VHost: "/", Name: name}, Messages: uint64(i)})
+		keys = append(keys, standby.QueueKey("/", name, i == 103))
+	}
+	marked := standby.MarkOverlapping(standby.MarkWholeQueues([]byte(backedUp)), keys)
+	text, _ := standby.CutUnreplicated(marked)
+	saved, err := parseExport(text)
+	must(t, err)
+	p.warnOfRepeats(saved.overlapping)
+	got := fmt.Sprint(p.warnings)
+	if !standby.HasWholeQueues(marked) || strings.Count(got, "(up to") != 100 || !strings.Contains(got, "100 message(s)), and 2 more. ") {
+		t.Errorf("got %s", got)
+	}
+}

@@ -18,6 +18,7 @@ type export struct {
 	exact       bool         // true if argument types and binding order are included; earlier releases omit both
 	counted     bool         // true if replica counts are included; releases before 0.6.0 neither export nor import them
 	nodes       int64        // the size of the exported cluster if it is less than 3, and otherwise 0
+	overlapping []string     // see standby.MarkOverlapping
 }
 
 func parseExport(text []byte) (e export, err error) {
@@ -36,6 +37,7 @@ func parseExport(text []byte) (e export, err error) {
 			return e, err
 		}
 	}
+	_ = json.Unmarshal(file["overlapping"], &e.overlapping) // optional, and needed only for a warning
 	if e.exclusive, err = parseLists(extra, "exclusive_"); err != nil {
 		return e, err
 	}

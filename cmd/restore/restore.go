@@ -321,7 +321,7 @@ func (r *run) delete(ctx context.Context, objects []restore.Queue) error {
 	return nil
 }
 
-// warnOfDeletedQueues warns about restored queues that have since been deleted. They still count as fully restored, because consumers may
+// warnOfDeletedQueues warns about restored queues that were deleted or damaged since. They still count as fully restored, because consumers may
 // have received their messages before the deletion.
 func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 	before := maps.Clone(r.status)
@@ -333,6 +333,9 @@ func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 	for _, q := range report.Queues {
 		if before[q.Name].State == restore.Complete && q.State != restore.Complete {
 			text := fmt.Sprintf("%v was deleted after it was restored, for example because it expired (x-expires); restore it again if you need its messages", q.Name)
+			if q.State != restore.Missing {
+				text = fmt.Sprintf("%v may lack restored messages, because it has lost some, was declared again or does not respond; restore it again", q.Name)
+			}
 			if r.Warn(text); r.result.Appended {
 				r.result.Losses = append(r.result.Losses, text)
 			}

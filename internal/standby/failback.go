@@ -76,6 +76,7 @@ type Origin struct {
 type OriginCapture interface {
 	Origin() Origin
 	Overlap(queueID uint64) Overlap
+	Overlapping() []string // see MarkOverlapping
 	// Retained selects the retained MQTT messages that the new primary may lack: those after both an update number and a time.
 	Retained() (number uint64, stored time.Time)
 }

@@ -2,6 +2,7 @@ package standby
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -35,6 +36,17 @@ func MarkWholeQueues(definitions []byte) []byte {
 // HasWholeQueues reports whether the definitions of a backup have the mark of MarkWholeQueues.
 func HasWholeQueues(definitions []byte) bool {
 	return bytes.HasSuffix(definitions, []byte(wholeQueuesMark+"]"))
+}
+
+// MarkOverlapping adds to marked definitions the QueueKey of each queue whose messages may repeat copied ones.
+func MarkOverlapping(definitions []byte, keys []string) []byte {
+	list, _ := json.Marshal(keys) // cannot fail
+	return slices.Insert(definitions, bytes.LastIndexByte(definitions, '}'), append([]byte(`,"overlapping":`), list...)...)
+}
+
+// QueueKey identifies a queue, or the hidden queue of an exchange, in valid UTF-8.
+func QueueKey(vhost, name string, hidden bool) string {
+	return fmt.Sprintf("%x %x %t", vhost, name, hidden)
 }
 
 const retainedSinceField = `{"retained_since":%d,`

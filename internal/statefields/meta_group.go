@@ -15,7 +15,7 @@ var metaGroup = declarations{
 		Epoch ForcedEpoch CopyEpoch Switchover Promotion Forgotten Former Progress Recopy`)},
 	"pair.Peer":       {stored("ClusterID Name URLs User Password CACert Role Generation CallError Faults")},
 	"pair.Switchover": {stored("Attempt Active Deadline")},
-	"pair.Promotion":  {stored("At Forced FromStandby RecoveryPoint GivenUp History Held RetainedIndex RetainedEntry")},
+	"pair.Promotion":  {stored("At Forced FromStandby RecoveryPoint GivenUp History Held RetainedIndex RetainedEntry NextQueue")},
 	"pair.Former":     {stored("ID Generation Promoted")},
 	"pair.Forgotten":  {stored("ID Generation Shift Epoch Promotion")},
 	"pair.Progress": {stored(`Since Reported Point PrimaryPoint Final RecoveryEpochs BytesLeft Error Stopped History LostRetained GivenUp

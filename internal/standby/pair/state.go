@@ -104,6 +104,7 @@ type Promotion struct {
 
 	RetainedIndex uint64        `json:"retained_index,omitempty"` // see Progress.RetainedIndex
 	RetainedEntry lineage.Point `json:"retained_entry,omitzero"`  // see Progress.RetainedEntry
+	NextQueue     int64         `json:"next_queue,omitempty"`     // the old primary's queues from this ID on were never copied; 0 if unknown; needs level 7
 }
 
 // Progress describes the copy. The standby's follower writes it, and the primary keeps what the standby last reported. Times are in

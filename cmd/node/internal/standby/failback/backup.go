@@ -3,7 +3,6 @@ package failback
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -80,7 +79,7 @@ func startDownload(ctx context.Context, api http.Handler) (*download, error) {
 	case code == http.StatusConflict:
 		return nil, standby.Conflict("%s", reasonOf(code, text))
 	}
-	return nil, fmt.Errorf("cannot read this cluster's messages: %s", reasonOf(code, text))
+	return nil, errors.New(reasonOf(code, text)) // the fault can be in either cluster
 }
 
 // close returns when the backup has released its capture.

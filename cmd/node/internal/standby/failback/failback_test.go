@@ -155,9 +155,10 @@ func TestARetainedMessageThatNeverCrossesIsALoss(t *testing.T) {
 
 func TestALossDuringTheLoadStopsTheFailback(t *testing.T) {
 	for want, during := range map[string]func(*scene){
-		"was deleted": func(s *scene) { s.state = restore.Missing },
-		"a newer one": func(s *scene) { s.retained["t"] = retained("b", recoveryPoint+2) },
-		"cannot read": func(s *scene) { s.problems = []health.Problem{{Kind: health.EntriesUnavailable}} },
+		"was deleted":   func(s *scene) { s.state = restore.Missing },
+		"has lost some": func(s *scene) { s.state = restore.Empty },
+		"a newer one":   func(s *scene) { s.retained["t"] = retained("b", recoveryPoint+2) },
+		"cannot read":   func(s *scene) { s.problems = []health.Problem{{Kind: health.EntriesUnavailable}} },
 	} {
 		s := newScene()
 		s.own, s.afterLoad = retained("a", recoveryPoint+1), func() { during(s) }

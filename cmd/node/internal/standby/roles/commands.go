@@ -72,10 +72,15 @@ func (r *Roles) Promote(ctx context.Context, request standby.PromoteRequest) (st
 		if s.Role == pair.Primary && s.Diverged() {
 			return false, nil
 		}
+		force := s.ForcePromotion
 		if request.AllowIncomplete {
-			return true, s.ForceIncomplete(r.cfg.Cluster.Now())
+			force = s.ForceIncomplete
 		}
-		return true, s.ForcePromotion(r.cfg.Cluster.Now())
+		err := force(r.cfg.Cluster.Now())
+		if err == nil && s.Promotion.FromStandby && r.cfg.Cluster.Level() >= level.Seventh {
+			s.Promotion.NextQueue = max(r.cfg.Cluster.LastQueueID()-s.Shift+1, 0)
+		}
+		return true, err
 	})
 	if err != nil || dryrun.Active(ctx) {
 		return r.describe(promoted, err)

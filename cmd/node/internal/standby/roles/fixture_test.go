@@ -227,6 +227,7 @@ func (s *site) Level() uint64                      { return uint64(s.level.Load(
 func (s *site) Now() time.Time                     { return time.Now() }
 func (s *site) Loaded() bool                       { return !s.starting.Load() }
 func (s *site) Leads() bool                        { return !s.deposed.Load() }
+func (s *site) LastQueueID() int64                 { return 0 }
 func (s *site) PastQueueIDs() int64                { return 0 }
 func (s *site) Queues() (int, int64)               { return int(s.queues.Load()), s.lastID.Load() }
 func (s *site) URLs(context.Context) []string      { return []string{"http://" + s.name} }

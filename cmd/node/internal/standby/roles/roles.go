@@ -35,6 +35,7 @@ type Cluster interface {
 	Leads() bool
 	// Queues returns the number of queues, and the highest queue ID assigned so far.
 	Queues() (count int, lastID int64)
+	LastQueueID() int64  // unlike Queues, omits the IDs that a standby has skipped
 	PastQueueIDs() int64 // see pair.Acceptance.PastIDs
 	// ReplacedData describes the operator's data that a first copy would replace, or returns "" if there is none.
 	ReplacedData(ctx context.Context, localUsers []string) (string, error)

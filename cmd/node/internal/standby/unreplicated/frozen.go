@@ -14,6 +14,7 @@ import (
 
 const (
 	freezeTimeout = 15 * time.Second
+	reachTimeout  = 8 * time.Second // lets a call wait twice for a leader
 	freezePoll    = 50 * time.Millisecond
 )
 
@@ -26,16 +27,16 @@ func (c *Copied) AwaitFrozen(ctx context.Context, status StatusFunc, groups []ui
 	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()
 	for _, group := range groups {
-		for {
+		for began := time.Now(); ; {
 			s, err := status(ctx, group, math.MaxUint64) // no queue has changed after that index
 			if err == nil && s.Frozen && s.Epoch >= c.Fenced.Epoch {
 				break
 			}
-			if wait.Sleep(ctx, freezePoll) {
+			if (err == nil || time.Since(began) < reachTimeout) && wait.Sleep(ctx, freezePoll) {
 				continue
 			}
 			if err != nil {
-				return fmt.Errorf("cannot reach queue group %d; check that a majority of its replicas is running: %w", group, err)
+				return fmt.Errorf("cannot reach queue group %d of this cluster; start the nodes with its replicas (doctor lists those that are down): %w", group, err)
 			}
 			return fmt.Errorf("queue group %d has not frozen yet; try again in a few seconds", group)
 		}

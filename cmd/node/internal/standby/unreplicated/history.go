@@ -78,24 +78,25 @@ func (c *Copied) dropPositionsAhead(ctx context.Context, leaders round.Groups, g
 
 // diverged reports whether a group lacks history that was copied. It fails only if the groups that respond leave that open.
 func (c *Copied) diverged(ctx context.Context, leaders Groups, existing []uint64) (bool, error) {
-	var failure error
-	for _, group := range slices.Sorted(maps.Keys(c.history)) {
-		if group == 0 || (c.dispensable[group] && !slices.Contains(existing, group)) {
-			continue
-		}
-		if !slices.Contains(existing, group) {
-			return true, nil
-		}
-		_, cut, err := Inspect(ctx, leaders, group, c.history[group])
-		if err == nil && cut.OtherHistory {
-			return true, nil
-		}
-		if err != nil && failure == nil && !c.dispensable[group] {
-			failure = fmt.Errorf("cannot compare the history of queue group %d with the new primary's copy; "+
-				"start a majority of its replicas, or force its recovery: %w", group, err)
-		}
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(c.history)), func(group uint64) bool {
+		return group == 0 || (c.dispensable[group] && !slices.Contains(existing, group))
+	})
+	if slices.ContainsFunc(groups, func(group uint64) bool { return !slices.Contains(existing, group) }) {
+		return true, nil
 	}
-	return false, failure
+	lacks := make([]bool, len(groups))
+	err := round.Each(groups, maxInspections, func(i int, group uint64) error {
+		_, cut, err := Inspect(ctx, leaders, group, c.history[group])
+		if lacks[i] = err == nil && cut.OtherHistory; err == nil || c.dispensable[group] {
+			return nil
+		}
+		return fmt.Errorf("cannot compare the history of queue group %d with the new primary's copy; "+
+			"start a majority of its replicas, or force its recovery: %w", group, err)
+	})
+	if slices.Contains(lacks, true) {
+		return true, nil
+	}
+	return false, err
 }
 
 // LimitToSharedHistory lowers the positions of the queues in the given groups, which must be frozen. If this cluster was started from an
@@ -124,6 +125,11 @@ func (c *Copied) LimitToSharedHistory(ctx context.Context, positionsAt Positions
 		}
 	}
 	return nil
+}
+
+// MayRepeat reports whether a queue has an Overlap, and was not declared after the last copy of the definitions.
+func (c *Copied) MayRepeat(id queue.ID) bool {
+	return c.Overlap(id) != standby.Overlap{} && (c.retained.NextQueue == 0 || id < c.retained.NextQueue)
 }
 
 // Overlap returns which messages beyond a queue's position the new primary may have received. A queue without a position may have been

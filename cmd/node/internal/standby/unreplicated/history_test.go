@@ -3,6 +3,9 @@ package unreplicated
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,6 +79,52 @@ func TestAGroupThatDoesNotRespondNeverDuplicatesAMovedQueue(t *testing.T) {
 			err := copied.LimitIfDiverged(t.Context(), groups, []uint64{2}, []uint64{1, 2}, c.moved)
 			if !errors.Is(err, c.err) || groups.limited != c.limited {
 				t.Errorf("%s: got %v, and positions lowered: %t", name, err, groups.limited)
+			}
+		})
+	}
+}
+
+// idleGroups takes a second to inspect a group, and half as long to fail for the last one. Groups from firstDown on are down.
+type idleGroups struct {
+	electingGroups
+	firstDown uint64
+}
+
+const manyGroups = 3 * 64
+
+func (g *idleGroups) Start(_ context.Context, group, _ uint64) (round.Capture, error) {
+	if time.Sleep(time.Second / 2); group != manyGroups {
+		time.Sleep(time.Second / 2)
+	}
+	if group >= g.firstDown {
+		return nil, errGroupDown
+	}
+	return capture{last: 5}, nil
+}
+
+func TestGroupsAreInspected64AtATime(t *testing.T) {
+	epochs, history := map[uint64]uint64{}, map[uint64]lineage.Point{}
+	for group := range uint64(manyGroups) {
+		epochs[group+1], history[group+1] = 0, lineage.Point{Index: 5}
+	}
+	for name, passes := range map[string]func(context.Context, *idleGroups) (bool, error){
+		"a fenced primary": func(ctx context.Context, g *idleGroups) (bool, error) {
+			diverged, err := (&Copied{history: history}).diverged(ctx, g, slices.Collect(maps.Keys(epochs)))
+			return !diverged, err
+		},
+		"the primary of a fenced standby": func(ctx context.Context, g *idleGroups) (bool, error) {
+			s := Server{Groups: g, Meta: &world{}, RecoveryEpochs: func() map[uint64]uint64 { return maps.Clone(epochs) }}
+			s.Unlisted = func() (map[uint64]uint64, []uint64) { return map[uint64]uint64{}, nil }
+			return s.isIntact(ctx, &standbyCopy{RecoveryEpochs: epochs, History: history})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			if ok, err := passes(t.Context(), &idleGroups{firstDown: manyGroups + 1}); !ok || err != nil || time.Since(began) != 3*time.Second {
+				t.Errorf("%s: got %t, %v after %v", name, ok, err, time.Since(began))
+			}
+			if _, err := passes(t.Context(), &idleGroups{firstDown: 150}); !errors.Is(err, errGroupDown) || !strings.Contains(err.Error(), "group 150 ") {
+				t.Errorf("%s: got %v, want the first group that is down", name, err)
 			}
 		})
 	}

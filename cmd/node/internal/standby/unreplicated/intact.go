@@ -2,9 +2,11 @@ package unreplicated
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
@@ -39,18 +41,21 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 	if _, contained := s.Meta.Lineage(c.History[0]); !contained || !maps.Equal(epochs, c.RecoveryEpochs) {
 		return false, nil
 	}
-	lostRetained := uint64(0)
-	for group := range s.groupsInUse() {
+	lostRetained, errLost := new(atomic.Uint64), errors.New("the group has lost data")
+	err := round.Each(s.groupsInUse(), maxInspections, func(_ int, group uint64) error {
 		status, cut, err := Inspect(ctx, s.Groups, group, c.History[group])
 		if err != nil {
-			return false, fmt.Errorf("compare the history of queue group %d with the standby's copy: %w", group, err)
+			return fmt.Errorf("compare the history of queue group %d with the standby's copy: %w", group, err)
 		}
-		if cut.OtherHistory || status.LostQueues > 0 {
-			return false, nil
+		if lostRetained.Add(status.LostRetained); cut.OtherHistory || status.LostQueues > 0 {
+			return errLost
 		}
-		lostRetained += status.LostRetained
+		return nil
+	})
+	if errors.Is(err, errLost) {
+		return false, nil
 	}
-	return lostRetained == c.LostRetained, nil
+	return err == nil && lostRetained.Load() == c.LostRetained, err
 }
 
 // Inspect takes the first two steps of a round, which sends nothing.

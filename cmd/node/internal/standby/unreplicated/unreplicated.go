@@ -25,6 +25,7 @@ const (
 	maxPositions    = 1 << 24
 	maxHistoryBytes = 4 << 20
 	maxReadings     = 10
+	maxInspections  = 64 // at a time, because the cut of an idle group waits for a heartbeat
 
 	fullBackup = "take a full backup instead, which cannot be appended to queues that are in use"
 )
@@ -49,8 +50,9 @@ const (
 
 // retainedCopy follows the history, in JSON. Release 0.5.0 neither sends nor reads it.
 type retainedCopy struct {
-	Index uint64 `json:"index,omitempty"` // see pair.Promotion.RetainedIndex
-	Lost  bool   `json:"lost,omitempty"`  // the new primary may have lost any retained message
+	Index     uint64   `json:"index,omitempty"`      // see pair.Promotion.RetainedIndex
+	Lost      bool     `json:"lost,omitempty"`       // the new primary may have lost any retained message
+	NextQueue queue.ID `json:"next_queue,omitempty"` // see pair.Promotion
 }
 
 // The response is a header and its positions, in little-endian byte order.
@@ -116,7 +118,7 @@ func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Resp
 		return err
 	}
 	h := header{promotion.RecoveryPoint.UnixMilli(), uint64(len(positions))}
-	retained := retainedCopy{Index: promotion.RetainedIndex}
+	retained := retainedCopy{Index: promotion.RetainedIndex, NextQueue: queue.ID(promotion.NextQueue)}
 	if r.History && len(promotion.History) > 0 {
 		h.Positions |= hasHistory
 		if _, retained.Lost, err = s.LostRetained(ctx, promotion.RetainedEntry); err != nil {
@@ -188,7 +190,7 @@ func (s Server) promotedPositions(ctx context.Context) ([]round.QueuePosition, e
 			return nil, err
 		}
 		var all []round.QueuePosition
-		for group := range s.groupsInUse() {
+		for _, group := range s.groupsInUse() {
 			found, err := s.Groups.PromotedPositions(ctx, group)
 			if err != nil {
 				return nil, fmt.Errorf("read the positions of queue group %d: %w", group, err)
@@ -202,10 +204,8 @@ func (s Server) promotedPositions(ctx context.Context) ([]round.QueuePosition, e
 	return nil, errMoving
 }
 
-func (s Server) groupsInUse() map[uint64]uint64 {
-	groups := s.RecoveryEpochs()
-	maps.DeleteFunc(groups, func(group, _ uint64) bool { return s.Empty != nil && s.Empty(group) })
-	return groups
+func (s Server) groupsInUse() []uint64 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.RecoveryEpochs())), func(group uint64) bool { return s.Empty != nil && s.Empty(group) })
 }
 
 // Copied describes what the standby had received.
@@ -260,7 +260,8 @@ func Ask(ctx context.Context, store Store, caller standby.Caller, queues []queue
 	}
 	copied, err := call(ctx, caller, p.Peer, r, queues)
 	if err != nil {
-		return Copied{}, fmt.Errorf("cannot learn from the new primary which messages it has: %w; if that cannot be fixed, %s", err, fullBackup)
+		return Copied{}, fmt.Errorf("the new primary did not report which messages it has: %w; "+
+			"start any of its nodes that are down, and try again; only if it cannot be repaired, %s", err, fullBackup)
 	}
 	copied.Fenced, copied.NothingToSave = p, copied.NothingToSave && r.Copy != nil
 	return copied, nil
