@@ -177,7 +177,7 @@ func restoreRefusal(err error, overwrite bool) error {
 			code: exitSoftware,
 			text: message + bullets(conflict.Conflicts) +
 				"\nPass --keep-definitions to restore without conflicting definitions. A queue that has messages remains a conflict; drain it first, or use --queue to select another one." +
-				"\nPass --overwrite to replace the selected objects. That deletes the current messages of all restored queues.",
+				"\nOr run backup, and then pass --overwrite. That replaces the selected objects and deletes their messages, which may be the last copy.",
 			json: map[string]any{"result": "error", "message": message, "conflicts": conflict.Conflicts},
 		}
 	}

@@ -54,6 +54,10 @@ func followAdvice(t *testing.T, dir string, failed result, want ...string) {
 		t.Fatalf("advised %q, want %q: %+v", got, want, failed)
 	}
 	for _, c := range advice.Commands {
+		if c.Args[0] == "backup" {
+			expectExit(t, run(t, dir, "backup", filepath.Join(t.TempDir(), "current")), 0, "")
+			continue
+		}
 		expectExit(t, run(t, dir, c.Args...), 0, "Restored")
 	}
 }
@@ -75,7 +79,7 @@ func TestTheAdviceOfRestoreWorks(t *testing.T) {
 	}
 	publish("saved")
 	n.do(t, "backup", file)
-	again := "restore " + file
+	again, save := "restore "+file, "intended: backup FILE"
 
 	t.Run("a publish takes the stream's first offset", func(t *testing.T) {
 		racing := func() string { return interceptRestore(t, n.dir, "begin", func() bool { return publish("new") }) }
@@ -83,7 +87,7 @@ func TestTheAdviceOfRestoreWorks(t *testing.T) {
 		expectExit(t, r, exitUnavailable, `--overwrite, --vhost and --queue for each of these: queue "log" in virtual host "/", which has 1 message(s).`)
 		expect(t, "new saved", "new")
 		r = run(t, racing(), "restore", file, "--overwrite", "--formatter", "json")
-		followAdvice(t, n.dir, r, "intended: "+again+" --vhost / --queue log --overwrite", "intended: "+again)
+		followAdvice(t, n.dir, r, save, "intended: "+again+" --vhost / --queue log --overwrite", "intended: "+again)
 		expect(t, "new saved", "saved")
 	})
 	t.Run("a failure before the queues are emptied", func(t *testing.T) {
@@ -91,7 +95,7 @@ func TestTheAdviceOfRestoreWorks(t *testing.T) {
 		n.do(t, "declare_queue", "jobs")
 		publish("old")
 		r := run(t, interceptRestore(t, n.dir, "delete", func() bool { return false }), "restore", file, "--overwrite", "--formatter", "json")
-		followAdvice(t, n.dir, r, "intended: "+again+" --overwrite")
+		followAdvice(t, n.dir, r, save, "intended: "+again+" --overwrite")
 		expect(t, "saved", "saved")
 	})
 	t.Run("a failed upload", func(t *testing.T) {
@@ -103,7 +107,8 @@ func TestTheAdviceOfRestoreWorks(t *testing.T) {
 		n.do(t, "delete_queue", "jobs")
 		n.do(t, "declare_queue", "jobs")
 		publish("old")
-		followAdvice(t, n.dir, run(t, n.dir, "restore", file, "--formatter", "json"), "intended: "+again+" --overwrite")
+		expectExit(t, run(t, n.dir, "restore", file), exitSoftware, "last copy")
+		followAdvice(t, n.dir, run(t, n.dir, "restore", file, "--formatter", "json"), save, "intended: "+again+" --overwrite")
 		expect(t, "saved", "saved")
 	})
 	t.Run("a definition differs", func(t *testing.T) {
@@ -113,6 +118,6 @@ func TestTheAdviceOfRestoreWorks(t *testing.T) {
 	t.Run("a limit drops messages", func(t *testing.T) {
 		n.do(t, "set_policy", "short", "^jobs$", `{"max-length":0}`)
 		r := run(t, n.dir, "restore", file, "--overwrite", "--formatter", "json")
-		followAdvice(t, n.dir, r, "intended: "+again+" --overwrite --accept-loss")
+		followAdvice(t, n.dir, r, save, "intended: "+again+" --overwrite --accept-loss")
 	})
 }

@@ -19,6 +19,9 @@ func advise(err error, runs ...Options) error {
 		if o.Overwrite || o.KeepDefinitions || o.AcceptLoss {
 			condition = remedy.Intended // also for the later runs, which depend on this one
 		}
+		if o.Overwrite && commands == nil {
+			commands = append(commands, remedy.Run(condition, "backup FILE"))
+		}
 		c := remedy.Run(condition, "restore %s", o.File)
 		flags := [][]string{{"--vhost", o.VHost}, {"--queue", o.Queue}, {"--overwrite"}, {"--keep-definitions"}, {"--accept-loss"}}
 		for i, given := range []bool{o.VHost != "", o.Queue != "", o.Overwrite, o.KeepDefinitions, o.AcceptLoss} {
@@ -38,7 +41,7 @@ func (r *run) occupied() []restore.Queue {
 // adviseResuming describes how to complete the restore. A queue with other messages would be a conflict for the next run, as is a stream
 // whose first offset a client has taken before the "begin" step. Only such queues are overwritten, because the others may have new messages.
 func (r *run) adviseResuming(err error) error {
-	const warning = "That deletes their current messages, so consume or back up any that you need first."
+	const warning = "That deletes their current messages, which may be the last copy, so consume or back up any that you need first."
 	resume, runs, names := r.Options, []Options(nil), []string(nil)
 	resume.Overwrite = r.Overwrite && !r.begun
 	for _, q := range r.occupied() {

@@ -6,8 +6,8 @@ import (
 )
 
 // StandbyNotFollowing is the kind of Problem for a pair in any state but following. Its cause is that state, "fenced", "never_served",
-// "copy_failing", "recovery_point_given_up" or "lag_unknown". A standby that follows has it with the cause "standby_unreachable" if the
-// primary cannot call it.
+// "no_primary", "copy_failing", "recovery_point_given_up" or "lag_unknown". A standby that follows has it with the cause
+// "standby_unreachable" if the primary cannot call it.
 const StandbyNotFollowing = "standby_not_following"
 
 // The other kinds of Problem of a pair.
@@ -56,6 +56,8 @@ type Pair struct {
 
 	NoPoint        bool           // the standby has no recovery point
 	NeverServed    bool           // this cluster was fenced as a standby
+	NoPrimary      bool           // see pair.State.NoPrimary
+	NewerData      bool           // see pair.State.HasNewerData
 	Suspended      bool           // the operator has suspended max-lag
 	FormerPromoted bool           // the standby that this cluster has forgotten was promoted
 	Faults         string         // on the primary, the result of the standby's Cluster.Faults
@@ -82,6 +84,8 @@ func (p *Pair) problems() (found []Problem) {
 		return found
 	case p.State == "switching":
 		summary = "A switchover or a promotion is in progress"
+	case p.NoPrimary && p.State != "following":
+		cause, summary = "no_primary", "No cluster serves clients, because neither cluster of the pair is the primary"
 	case p.NeverServed:
 		cause, summary = "never_served", "This standby is fenced, because its primary was reopened by force"
 	case p.Role == "fenced":

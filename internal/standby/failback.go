@@ -14,8 +14,8 @@ const ManualFailback = "run backup --unreplicated on the fenced cluster, restore
 
 // WholeQueuesRefusal explains Failback.WholeQueues.
 const WholeQueuesRefusal = "The new primary cannot tell which of this cluster's messages it has, so whole queues would be appended. " +
-	"That repeats every message that it has or had. Use --accept-duplicates to append them, " +
-	"or back up this cluster and run follow --overwrite"
+	"That repeats every message that it has or had. This cluster may have the last copy of others, so " +
+	"use --accept-duplicates to append them all, or back up this cluster and run follow --overwrite"
 
 // FailbackLossRemedy says what to do about Failback.Losses.
 const FailbackLossRemedy = "If a limit or a quota on the new primary is the cause, consume messages or raise it. " +

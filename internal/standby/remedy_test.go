@@ -34,6 +34,29 @@ func TestTheStatusHasTheCommandsThatItAdvises(t *testing.T) {
 	}
 }
 
+func TestAdviceThatOffersOverwriteFirstWarnsOfTheLastCopy(t *testing.T) {
+	_, fenced := (&pair.State{Role: pair.Fenced}).CheckFollow(false)
+	for _, text := range []string{pair.StopAdvice, pair.OwnLossAdvice, WholeQueuesRefusal, fenced.Error()} {
+		if before, _, _ := strings.Cut(text, "--overwrite"); !strings.Contains(before, "last copy") {
+			t.Errorf("%q offers --overwrite without a warning", text)
+		}
+	}
+}
+
+// The old primary may have been reopened since its last report, and a promotion of the standby would then make two primaries.
+func TestAStandbyThatIsCutOffInASwitchoverDoesNotClaimThatThereIsNoPrimary(t *testing.T) {
+	s := pair.State{
+		Role: pair.Standby, Generation: 1, Peer: pair.Peer{Role: pair.Fenced, Generation: 1},
+		Switchover: pair.Switchover{Attempt: 1, Active: true}, Progress: pair.Progress{Point: time.Unix(1, 0)},
+	}
+	for range 2 {
+		if status := Describe(s, time.Now()); status.LastError != "" || status.Commands != nil {
+			t.Errorf("the status is %+v", status)
+		}
+		s.AbortSwitchover(1)
+	}
+}
+
 // A standby that has lost data may have no complete copy, and its backup is then refused without the flag.
 func TestAStandbyThatHasLostDataIsBackedUpAsItIs(t *testing.T) {
 	status := Describe(pair.State{Role: pair.Standby, Progress: pair.Progress{Stopped: true, Error: pair.OwnLossAdvice}}, time.Now())

@@ -91,6 +91,10 @@ func Describe(s pair.State, now time.Time) Status {
 	status.PublishersBlocked, status.FormerStandbyPromoted = BlocksPublishers(s, now), s.FormerPromoted()
 	status.MaxLagSuspended, status.NeverServed = s.Role == pair.Primary && s.MaxLagSuspended, s.NeverServed()
 	status.OthersRecoveryPoint, status.Commands = p.Behind.Point.UTC(), s.Remedy(status.LastError)
+	if s.NoPrimary() && status.State != Following {
+		status.LastError, status.Commands = pair.NoPrimaryAdvice(s.HasNewerData())
+		status.LastError = "no cluster serves clients, because one has gone back to a state from before its promotion. " + status.LastError
+	}
 	at := s.Promotion.At
 	if s.Role == pair.Fenced {
 		at = s.ClosedAt

@@ -43,23 +43,34 @@ func (p *Progress) Problem() string {
 
 // The advice for a copy that has stopped. Progress stores only text, so Remedy looks for these texts.
 const (
-	keepBoth      = "To keep the messages of both clusters, run promote --force on the standby, and then failback on the other cluster. "
-	heldAdvice    = keepBoth + "To discard only these copies and make them again, repeat the standby's follow command with --recopy"
-	StopAdvice    = keepBoth + "To discard the standby's data, repeat its follow command with --overwrite"
-	OwnLossAdvice = "Keep using the primary, and make a new copy: repeat the standby's follow command with --overwrite. " +
-		"That discards the standby's data, so back it up first if the primary has lost messages too"
+	keepBoth       = "To keep the messages of both clusters, run promote --force on the standby, and then failback on the other cluster. "
+	heldAdvice     = keepBoth + "To discard only these copies and make them again, repeat the standby's follow command with --recopy"
+	lastCopy       = "The standby may have the last copy of some messages. "
+	StopAdvice     = lastCopy + keepBoth + discardStandby
+	discardStandby = "To discard the standby's data, repeat its follow command with --overwrite"
+	OwnLossAdvice  = keepPrimary + ". If the primary has lost messages too, the standby may have their last copy, so back it up first. " + discardStandby
+	keepPrimary    = "Keep using the primary, and make a new copy"
+	// unpairedAdvice reaches the standby as the text of a refusal.
+	unpairedAdvice = lastCopy + "If its primary is lost or was reset, run promote --force to keep them. Otherwise run backup first. " + discardStandby
 )
 
-// Remedy returns the commands that a text with the result of Progress.Problem advises.
+// Remedy returns the commands that a refusal of follow or a text with the result of Progress.Problem advises.
 func (s *State) Remedy(problem string) []remedy.Command {
 	run, primary := remedy.Run, s.Role != Standby
 	switch promote, failback := run(remedy.Lasts, "promote --force").OnOther(primary), run(remedy.Lasts, "failback --yes").OnOther(!primary); {
 	case strings.Contains(problem, heldAdvice):
 		return []remedy.Command{promote, failback, run(remedy.Intended, "follow URL --recopy --yes").OnOther(primary)}
-	case strings.Contains(problem, StopAdvice):
+	case strings.Contains(problem, keepBoth+discardStandby):
 		return []remedy.Command{promote, failback, run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
-	case strings.Contains(problem, OwnLossAdvice):
+	case strings.Contains(problem, keepPrimary):
 		return []remedy.Command{run(remedy.Intended, "backup FILE --allow-incomplete").OnOther(primary), run(remedy.Intended, "follow URL --overwrite --yes").OnOther(primary)}
+	case strings.Contains(problem, unpairedAdvice):
+		return append([]remedy.Command{run(remedy.OtherClusterLost, "promote --force")}, BackUpAndOverwrite()...)
 	}
 	return nil
+}
+
+// BackUpAndOverwrite returns the commands that replace this cluster's data without deleting the last copy of a message.
+func BackUpAndOverwrite() []remedy.Command {
+	return []remedy.Command{remedy.Run(remedy.Intended, "backup FILE"), remedy.Run(remedy.Intended, "follow URL --overwrite --yes")}
 }

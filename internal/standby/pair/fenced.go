@@ -2,7 +2,10 @@ package pair
 
 import (
 	"errors"
+	"fmt"
 	"time"
+
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // copyOnly is the Promotion of a cluster that was fenced as a standby. It uses only fields that release 0.4.0 preserves.
@@ -12,6 +15,30 @@ func copyOnly() Promotion { return Promotion{FromStandby: true} }
 // switchover. All its data is then a copy of the primary's, but it can be the last one if the primary has lost messages since the last round.
 func (s *State) NeverServed() bool {
 	return s.Role == Fenced && s.Promotion.FromStandby && s.Promotion.At.IsZero()
+}
+
+// NoPrimary reports whether neither cluster is the primary outside a switchover, according to the peer's last report. One cluster's state
+// has then gone back past its promotion.
+func (s *State) NoPrimary() bool {
+	return s.Role != Primary && !s.Switchover.Active && s.Peer.Generation == s.Generation && (s.Peer.Role == Standby || s.Peer.Role == Fenced)
+}
+
+// HasNewerData reports whether this cluster is the one to promote in a pair without a primary.
+func (s *State) HasNewerData() bool {
+	return (s.Role == Standby && s.Progress.Copied()) || (s.Role == Fenced && s.Peer.Role == Fenced && !s.ownsGeneration())
+}
+
+// ownsGeneration reports whether the current generation began with a promotion of this cluster.
+func (s *State) ownsGeneration() bool { return s.Odd == (s.Generation%2 == 1) }
+
+// NoPrimaryAdvice returns the remedy for a pair without a primary. here is the result of HasNewerData.
+func NoPrimaryAdvice(here bool) (string, []remedy.Command) {
+	newer, older := "here", "on the other cluster"
+	if !here {
+		newer, older = older, newer
+	}
+	return fmt.Sprintf("If standby_status shows no primary on either cluster, run warrenctl promote --force %s, and then warrenctl failback %s.", newer, older),
+		[]remedy.Command{remedy.Run(remedy.Lasts, "promote --force").OnOther(!here), remedy.Run(remedy.Lasts, "failback --yes").OnOther(here)}
 }
 
 // SwitchedOver reports whether the cluster last became the primary in a planned switchover.

@@ -49,7 +49,7 @@ func (s *State) CheckFollow(overwrite bool) (newCopy bool, err error) {
 			"or run forget_standby here first", s.Peer.Name),
 			remedy.Run(remedy.Intended, "switchover --yes").OnOther(true), remedy.Run(remedy.OtherClusterLost, "forget_standby --yes"))
 	case s.Role == Fenced && !overwrite:
-		return false, remedy.With(errors.New("this cluster is fenced, and may have messages that were never copied; "+
+		return false, remedy.With(errors.New("this cluster is fenced, and may have the last copy of some messages; "+
 			"run failback, or save them with backup --unreplicated and then run follow with --overwrite"), remedy.Run("", "failback --yes"))
 	case s.Role == Standby && s.Switchover.Active:
 		return false, remedy.With(errors.New("a switchover is in progress; wait for it, or run switchover --abort"), remedy.Run(remedy.Lasts, "switchover --abort"))
@@ -108,8 +108,7 @@ func (s *State) checkOffer(o *Offer, hasQueues bool) error {
 		return errors.New("the cluster to follow has no queues and is not this cluster's primary, so following it would " +
 			"delete all queues here; check the address, or run promote --force if the primary is lost")
 	case !known && !o.NewCopy:
-		return errors.New("the cluster to follow is not this standby's primary, or has forgotten it; check the address, " +
-			"or use --overwrite to replace this standby's data")
+		return errors.New("the cluster to follow is not this standby's primary, or has forgotten it; check the address. " + unpairedAdvice)
 	case known && o.Standby.Generation > s.Generation, known && !o.NewCopy && o.Standby.Generation != s.Generation:
 		return errors.New("one of the clusters has been promoted, and the other has not learned of it yet; " +
 			"check standby_status on both")

@@ -44,7 +44,7 @@ func (s *State) AbortSwitchover(attempt uint64) bool {
 	if s.Role != Standby || !s.Switchover.Active || s.Switchover.Attempt != attempt {
 		return false
 	}
-	s.Switchover = Switchover{Attempt: attempt}
+	s.Switchover, s.Peer.Generation = Switchover{Attempt: attempt}, 0 // the peer's role is unknown until it reports again, because it may reopen
 	return true
 }
 
@@ -94,7 +94,7 @@ func (s *State) ForcePromotion(now time.Time) error {
 // its own, so it skips the one that its standby may have reached.
 func (s *State) promote(p Promotion) {
 	s.Generation++
-	if odd := s.Generation%2 == 1; odd != s.Odd {
+	if !s.ownsGeneration() {
 		s.Generation++
 	}
 	s.Role, s.Frozen, s.Promotion, s.MaxLagSuspended = Primary, false, p, false

@@ -82,7 +82,8 @@ func (s *State) supersede(r Report, now time.Time) {
 		s.Progress = Progress{Since: now, Reported: now, Point: s.ClosedAt, RecoveryEpochs: s.Progress.RecoveryEpochs}
 		return
 	}
-	if s.Role == Standby && !s.Progress.NeedsOperator() { // a stopped standby can have messages that its primary has lost
+	// A stopped standby can have messages that its primary has lost. One that has forgotten its own promotion can have served clients.
+	if s.Role == Standby && !s.Progress.NeedsOperator() && !s.ownsGeneration() {
 		s.Promotion = copyOnly()
 	}
 	if !s.Frozen || s.Role == Standby { // a standby's follower must write no more

@@ -93,7 +93,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 				"Repair the standby or its link. To unblock the publishers until then, run warrenctl suspend_max_lag on the primary.")
 		}
 	case health.StandbyNotFollowing:
-		explainStandby(f)
+		c.explainStandby(f)
 	case health.StandbyUnhealthy, health.MaxLagSuspended, health.FormerStandbyPromoted:
 		set(explainPair(p.Kind))
 	case health.SlowNode:

@@ -1,6 +1,9 @@
 package doctor
 
-import "github.com/warrenmq/warren/internal/health"
+import (
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
 
 // explainPair describes a problem of the pair that does not depend on the state of the copy.
 func explainPair(kind string) (severity, evidence, remedy string) {
@@ -18,7 +21,7 @@ func explainPair(kind string) (severity, evidence, remedy string) {
 }
 
 // explainStandby completes a finding about the pair. It leaves out the last error, which may name a queue that the user may not see.
-func explainStandby(f *Finding) {
+func (c *Cluster) explainStandby(f *Finding) {
 	const check = "warrenctl standby_status shows the last error. Check that both clusters run and reach each other's management port."
 	evidence, remedy := "A promotion now would lose the messages that were confirmed after the recovery point.", check
 	switch f.Cause {
@@ -41,6 +44,9 @@ func explainStandby(f *Finding) {
 	case "fenced":
 		evidence = "It refuses clients, and may hold messages that the new primary lacks."
 		remedy = "Run warrenctl failback here. It brings those messages to the new primary, and makes this cluster the standby."
+	case "no_primary":
+		f.Severity, evidence = Critical, "One cluster has gone back to a state from before its promotion, as after a disk snapshot or a forced boot."
+		remedy, f.Commands = pair.NoPrimaryAdvice(c.Health.Pair.NewerData)
 	case "never_served":
 		evidence = "It has served no clients, but it may have the last copy of messages that the primary has lost."
 		remedy = "Run warrenctl failback here. It asks the primary whether it has lost any, and makes this cluster the standby again."

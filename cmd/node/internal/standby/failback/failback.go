@@ -9,11 +9,13 @@ package failback
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -85,10 +87,13 @@ func (c *Command) Failback(ctx context.Context, request standby.FailbackRequest,
 	return report, nil
 }
 
-// explain replaces an error if a concurrent command has caused it, because its remedy would then be wrong.
+// explain replaces an error if a concurrent command has caused it or the pair has no primary, because its remedy would then be wrong.
 func (c *Command) explain(ctx context.Context, err error) error {
 	if s, readErr := c.Store.Current(ctx); readErr == nil && s.Role == pair.Standby {
 		return standby.Conflict("another command has made this cluster the standby meanwhile, so there is nothing left to do")
+	} else if readErr == nil && s.NoPrimary() && errors.Is(err, standby.ErrConflict) {
+		status := standby.Describe(s, s.ClosedAt) // the advice for a fenced cluster does not depend on the time
+		return remedy.With(standby.Conflict("%s", status.LastError), status.Commands...)
 	}
 	return err
 }

@@ -109,7 +109,7 @@ func (g *Gate) Health() health.Pair {
 		}
 	}
 	if s.Role != pair.None {
-		p.NoPoint, p.NeverServed = !s.Progress.Copied(), s.NeverServed()
+		p.NoPoint, p.NeverServed, p.NoPrimary, p.NewerData = !s.Progress.Copied(), s.NeverServed(), s.NoPrimary(), s.HasNewerData()
 		p.Role, p.State = string(s.Role), string(standby.Describe(s, now).State)
 		p.Lag, p.LagKnown = s.Lag(now)
 		p.GivenUp, p.KeepsLosses = s.Progress.GivenUp, standby.KeepsLosses(s, g.Level())

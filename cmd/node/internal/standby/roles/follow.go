@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/dryrun"
+	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -56,6 +57,8 @@ func (r *Roles) followFrom(ctx context.Context, s pair.State, request *standby.F
 	if dryrun.Active(ctx) && errors.Is(err, standby.ErrUnknownCall) {
 		dryrun.Unchecked(ctx, "whether the primary accepts the user and this standby, because it runs an older release or the URL's path is wrong")
 		err = nil
+	} else if err != nil {
+		err = remedy.With(err, s.Remedy(err.Error())...)
 	}
 	if err == nil && !dryrun.Active(ctx) {
 		s, err = r.storeAcceptance(ctx, o, accepted.Acceptance, request)
@@ -128,7 +131,8 @@ func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.Fo
 	}
 	data, err := c.ReplacedData(ctx, o.NewPairUsers)
 	if err == nil && data != "" {
-		err = standby.Conflict("this cluster is not empty: it has %s; use --overwrite to replace all its data with the primary's", data)
+		err = remedy.With(standby.Conflict("this cluster is not empty: it has %s. It may have the last copy of its messages, so run backup first. "+
+			"Then use --overwrite to replace all its data with the primary's", data), pair.BackUpAndOverwrite()...)
 	}
 	return o, err
 }
