@@ -151,7 +151,9 @@ func (k *campaign) observe(ctx context.Context) error {
 			c.handingOver = false
 		}
 		if point := c.pair.RecoveryPoint; c.pair.Role == "standby" && c.pair.State == standby.Following && point != nil && !c.seen.Before(began) {
-			k.ledger.copied(c.index, point.Add(-clockTolerance))
+			if point.After(c.excused) { // a standby reports its earlier point until its next round notices the loss
+				k.ledger.copied(c.index, point.Add(-clockTolerance))
+			}
 		}
 	}
 	c := k.clusters[k.primary.Load()]

@@ -49,6 +49,7 @@ type cluster struct {
 	handingOver bool
 	handOverEnd time.Time // when that command has certainly ended
 	promoted    time.Time // the last attempt to promote it by force
+	excused     time.Time // the last forced command that named some of its messages
 }
 
 func newCluster(c Cluster, index int, old bool) *cluster {

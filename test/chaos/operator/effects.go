@@ -63,7 +63,9 @@ func (k *campaign) excuse(c *cluster, mayGo func(*message) bool) {
 		k.ledger.excuse(1-c.index, mayGo)
 	}
 	count := k.ledger.excuse(c.index, mayGo)
-	k.stats["excused messages"] += count
+	if k.stats["excused messages"] += count; count > 0 {
+		c.excused = time.Now()
+	}
 	k.Logf("%s may lose %d messages", c.Site.Name, count)
 }
 
