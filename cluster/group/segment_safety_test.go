@@ -145,7 +145,9 @@ func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
 		expectMessages(t, followers, messagesPerFile, 5)
 		for _, p := range followers {
 			await(t, "the corrupt file to be set aside", time.Minute, func() bool {
-				return len(p.host.archives.Files.List(theGroup)) == 2 && len(setAside(t, p)) == 1
+				// A repair may have begun to download the file just before it was given up. That download is kept too.
+				aside := slices.DeleteFunc(setAside(t, p), func(name string) bool { return name == id.String()+".2.orphan" })
+				return len(p.host.archives.Files.List(theGroup)) == 2 && slices.Equal(aside, []string{id.String() + ".orphan"})
 			})
 		}
 	})
