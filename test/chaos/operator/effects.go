@@ -42,6 +42,9 @@ func (k *campaign) account(ctx context.Context, e effect) error {
 	case "follow":
 		k.excuse(c, func(m *message) bool { return e.gaveUp("--overwrite", m) || e.gaveUp("--recopy", m) })
 	case "failback":
+		if strings.Contains(e.result.out, "is already the standby") {
+			break
+		}
 		k.excuse(c, func(m *message) bool { return e.gaveUp("--accept-loss", m) })
 		c.handingOver, c.handOverEnd = true, time.Now().Add(unfinishedTime)
 	case "switchover":
