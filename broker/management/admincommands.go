@@ -11,7 +11,6 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/dryrun"
-	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // AdminCommand is an admin command for one node. Its value is the command's name in the audit log. A command's effect lasts until the node
@@ -111,9 +110,13 @@ func (s *nodeAPI) maintainNode(what string, drained bool) api.Handler {
 
 // Errors of Nodes.ForgetNode. Each text states the remedy.
 var (
-	ErrNodeRunning = errors.New("stop it first")
-	ErrNeeded      = errors.New("restart it, wait until it is ready, and retire it with remove_node, which loses nothing")
+	ErrNodeRunning = api.ErrNodeRunning
+	ErrNeeded      = api.ErrNeeded
 )
+
+type forgetChecker interface {
+	CheckForget(ctx context.Context, node string, replaced, force bool) error
+}
 
 // forgetting returns a handler that calls forget, or lists in a dry run what the removal may discard.
 func (s *nodeAPI) forgetting(forget api.Handler, replaced bool, unchecked string) api.Handler {
@@ -123,7 +126,11 @@ func (s *nodeAPI) forgetting(forget api.Handler, replaced bool, unchecked string
 		} else if !dryrun.Active(r.Context()) {
 			return forget(w, r, p)
 		}
-		dryrun.Unchecked(r.Context(), unchecked)
+		if checker, ok := s.nodes.(forgetChecker); !ok {
+			dryrun.Unchecked(r.Context(), unchecked)
+		} else if err := checker.CheckForget(r.Context(), p["node"], replaced, r.URL.Query().Get("force") == "true"); err != nil {
+			return api.ForgetError(err, p["node"], replaced)
+		}
 		groups, home := s.removals.queueGroups, func(q *topology.Queue) string { return s.removals.queues.placeOf(q).Leader }
 		return sandbox.ReplyLosses(w, s.removals.defs, home, groups.assess(groups.clusterViews(r.Context())).Groups, p["node"], replaced)
 	}
@@ -138,15 +145,10 @@ func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Param
 	if err == nil && r.URL.Query().Get("wait") != "false" {
 		err = s.removals.awaitRebuild(api.LiftLimits(w, r), p["node"])
 	}
-	switch {
-	case err == nil:
-		return api.Done(w, false)
-	case errors.Is(err, ErrNodeRunning):
-		return api.NewError(http.StatusConflict, "conflict", err.Error())
-	case errors.Is(err, ErrNeeded):
-		return remedy.With(api.NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error()), remedy.Run("", "remove_node -- %s", p["node"]))
+	if err != nil {
+		return api.ForgetError(err, p["node"], false)
 	}
-	return api.Unavailable(err)
+	return api.Done(w, false)
 }
 
 // checkNode returns api.ErrMissing if the path names an unknown node.

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +57,7 @@ func (s *Server) sandboxed(defs *sandbox.Definitions) *Server {
 	return &Server{cfg: Config{
 		// Stand-ins. Without Core.Queues, a declaration does not restart the expiry of an existing queue.
 		Definitions: defs, Access: &sandbox.Access{AccessReader: live.Access, Definitions: defs}, Authenticator: struct{ Authenticator }{},
-		Queues: dryQueues{s.queues}, Replicas: dryReplicas{live.Replicas, live.Nodes}, Clients: dryClients{live.Clients},
+		Queues: dryQueues{s.queues}, Replicas: dryReplicas{live.Replicas, live.Nodes, live.Definitions.Current}, Clients: dryClients{live.Clients},
 		Messages: dryMessages{live.Messages}, Logger: slog.New(slog.DiscardHandler),
 		Core: core.Config{Clock: rules.Clock, Lease: rules.Lease, InDoubt: rules.InDoubt, Memory: rules.Memory, RelaxedRedeclare: rules.RelaxedRedeclare},
 		// Live dependencies, and then settings. The dependency or its handler must check dryrun.Active before each change.
@@ -129,6 +130,7 @@ func (dryMessages) ChangeScheduled(context.Context, queue.ID, leader.ScheduleCha
 type dryReplicas struct {
 	cluster Replicas
 	nodes   Nodes
+	current func(context.Context) error // fails without a majority of the meta group
 }
 
 func (d dryReplicas) Replicas(ctx context.Context, group uint64) []Replica {
@@ -161,7 +163,7 @@ func (d dryReplicas) checkNode(ctx context.Context, node, unchecked string) erro
 
 func (d dryReplicas) Recover(ctx context.Context, group uint64) (Remains, error) {
 	lost, err := d.Lost(ctx)
-	if err != nil {
+	if err = cmp.Or(err, d.current(ctx)); err != nil {
 		return Remains{}, err
 	}
 	i := slices.IndexFunc(lost, func(r Remains) bool { return r.Group == group })

@@ -173,13 +173,8 @@ func (s *nodeRemovalAPI) forgetDirectories(w http.ResponseWriter, r *http.Reques
 	}
 	s.audit.Record(r, "node.forget.replaced", "node", node, "force", force)
 	removed, err := s.forgetReplaced(r.Context(), node, force)
-	switch {
-	case errors.Is(err, ErrNeeded):
-		return remedy.With(api.NewError(http.StatusPreconditionFailed, "precondition_failed",
-			"an earlier data directory of node "+node+" may hold the only copy of messages; start the node on that directory, or use force if it is lost"),
-			remedy.Run(remedy.DataLost, "forget_cluster_node --replaced --force -- %s", node))
-	case err != nil:
-		return api.Unavailable(err)
+	if err != nil {
+		return api.ForgetError(err, node, true)
 	}
 	return api.Reply(w, forgottenJSON{removed})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/placement"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -93,7 +94,7 @@ func (s *state) maintain(c *pb.MetaMaintain) error {
 //
 // Unless force is set, Forget returns ErrAlive if the node is running, and ErrNeeded if messages could be lost. It returns ErrNotFound if
 // the name is unknown. If the node runs, but is also registered with earlier data directories, Forget removes only those. With force,
-// that is also so while the node is down.
+// that is also so while the node is down. A dry run only makes the checks.
 func (nr *nodeRemover) Forget(ctx context.Context, name string, force bool) error {
 	alive := nr.cfg.living()
 	named := slices.DeleteFunc(nr.local.Nodes(), func(n Node) bool { return n.Name != name })
@@ -122,23 +123,20 @@ func (nr *nodeRemover) ForgetReplaced(ctx context.Context, name string, force bo
 
 func (nr *nodeRemover) forgetServers(ctx context.Context, servers []Node, alive map[string]bool, force bool) error {
 	for _, n := range servers {
-		name := n.Name
 		if n.ID == nr.cfg.Self.ID || (alive[n.ID] && !force) {
-			return fmt.Errorf("%s: %w", name, ErrAlive)
-		}
-		if groups := needed(nr.requiredGroups(alive), n.ID, alive); len(groups) > 0 && !force {
-			return fmt.Errorf("%s: %w: groups %v", name, ErrNeeded, groups)
+			return fmt.Errorf("%s: %w", n.Name, ErrAlive)
 		}
 		if !force {
-			if groups := nr.unproven(ctx, n.ID); len(groups) > 0 {
-				return fmt.Errorf("%s: %w: groups %v have no leader, and too few of their other replicas are intact", name, ErrNeeded, groups)
-			}
-			if groups := nr.recovery.neededForSegments(ctx, nr.requiredGroups(alive), n.ID, alive); len(groups) > 0 {
-				return fmt.Errorf("%s: %w: groups %v lack stream segment files that only this node may have", name, ErrNeeded, groups)
+			if groups := needed(nr.requiredGroups(alive), n.ID, alive); len(groups) > 0 {
+				return fmt.Errorf("%s: %w: groups %v", n.Name, ErrNeeded, groups)
+			} else if groups := nr.unproven(ctx, n.ID); len(groups) > 0 {
+				return fmt.Errorf("%s: %w: groups %v have no leader, and too few of their other replicas are intact", n.Name, ErrNeeded, groups)
+			} else if groups := nr.recovery.neededForSegments(ctx, nr.requiredGroups(alive), n.ID, alive); len(groups) > 0 {
+				return fmt.Errorf("%s: %w: groups %v lack stream segment files that only this node may have", n.Name, ErrNeeded, groups)
 			}
 		}
 		if err := nr.forget(ctx, n.ID); err != nil {
-			return fmt.Errorf("remove node %s: %w", name, err)
+			return fmt.Errorf("remove node %s: %w", n.Name, err)
 		}
 	}
 	return nil
@@ -166,6 +164,9 @@ func (nr *nodeRemover) unproven(ctx context.Context, id string) []uint64 {
 }
 
 func (nr *nodeRemover) forget(ctx context.Context, id string) error {
+	if dryrun.Active(ctx) {
+		return nil
+	}
 	nr.warnUnverified(id)
 	return nr.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: id}})
 }
@@ -191,7 +192,7 @@ const removalTimeout = 8 * time.Second
 
 // Leave removes this node from its cluster. The node must be in maintenance mode. Leave first moves the local replicas to other nodes and
 // waits until no group depends on this node. If Leave returns nil, the node's data is no longer needed. If it fails, completed moves are
-// not undone, and it may be called again.
+// not undone, and it may be called again. A dry run only makes the checks.
 func (nr *nodeRemover) Leave(ctx context.Context) error {
 	for well := time.Now(); !slices.Contains(nr.local.Forgotten(), nr.cfg.Self.ID); {
 		if err := nr.reads.Current(ctx); err != nil {
@@ -202,7 +203,7 @@ func (nr *nodeRemover) Leave(ctx context.Context) error {
 			wait.Sleep(ctx, pollInterval)
 			continue
 		}
-		if err != nil {
+		if err != nil || dryrun.Active(ctx) {
 			return err
 		}
 		well = time.Now()
@@ -255,7 +256,7 @@ func (nr *nodeRemover) moveReplicasAway(ctx context.Context) (held int, err erro
 	for i, g := range groups {
 		// Move a replica away only after it has fully arrived here. A new replica can be a voter before g.Replicas lists it, so canceling
 		// an unfinished move could leave a voter on this node that Leave does not wait for.
-		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
+		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) || dryrun.Active(ctx) {
 			continue
 		}
 		// Pass g.Preferred unchanged even if it is this node. The meta leader replaces a preferred leader that is not in the target.
@@ -293,7 +294,7 @@ func (nr *nodeRemover) removeSelf(ctx context.Context) error {
 			return nil
 		}
 	}
-	if slices.Contains(nr.membership.Status().Voters, nr.cfg.Self.ID) {
+	if slices.Contains(nr.membership.Status().Voters, nr.cfg.Self.ID) && !dryrun.Active(ctx) {
 		_, err := nr.membership.demoteSelf(ctx)
 		return err
 	}

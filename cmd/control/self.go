@@ -18,6 +18,7 @@ type Self struct {
 
 	Waiting string `json:"waiting_for,omitempty"` // what a starting node waits for
 	Drained bool   `json:"drained,omitempty"`     // whether the node is in maintenance mode
+	Seeded  bool   `json:"seeded,omitempty"`      // whether the node has seeds, and so joins their cluster again after a reset
 
 	Reloading   bool   `json:"reloading,omitempty"`    // whether the node is stopping to apply a changed configuration
 	ReloadError string `json:"reload_error,omitempty"` // why the node went back to its previous configuration

@@ -91,7 +91,10 @@ func adminCommand(name string, of programs, in section, short, banner string, do
 				return err
 			}
 			c.out.banner(banner, node)
-			return c.succeeded(do(c))
+			if err = do(c); isMissing(err) && c.node.self != nil && c.node.self.Waiting != "" { // a starting node knows no members
+				return &failure{code: exitUnavailable, text: "Node " + node + " has not joined its cluster yet" + refusal(c.node.self)}
+			}
+			return c.succeeded(err)
 		},
 	}
 }

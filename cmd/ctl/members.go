@@ -1,12 +1,10 @@
 package ctl
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -179,12 +177,7 @@ func resetNode(c *call, banner string, force bool) error {
 	if err != nil {
 		return err
 	}
-	discard.List(c.ctx, c.node.Client, c.out.warn, "the reset deletes the messages on node "+name+" that it cannot move", true, func(q discard.Queue) string {
-		if (q.Group == 0 && q.Node == name) || (force && slices.Contains(q.Members, name)) {
-			return cmp.Or(strings.Join(slices.DeleteFunc(q.Online, func(n string) bool { return n == name }), ", "), "none") + " running"
-		}
-		return ""
-	})
+	discard.Reset(c.ctx, c.node.Client, c.out.warn, name, force)
 	return reinitialize(c, "/reset", control.ResetRequest{Force: force})
 }
 
@@ -212,6 +205,7 @@ func reinitialize(c *call, path string, order control.ResetRequest) error {
 	if err != nil {
 		return err
 	}
+	stranded := order.Force && discard.WarnOfMajority(before, c.out.warn)
 	var needless string
 	switch err := c.node.Post(c.ctx, path, order, &needless); {
 	case err != nil:
@@ -223,7 +217,10 @@ func reinitialize(c *call, path string, order control.ResetRequest) error {
 	}
 	return c.succeeded(c.until(func() (bool, error) {
 		now, err := c.node.Status(c.ctx)
-		switch {
+		switch self, _ := c.node.Self(c.ctx); {
+		case stranded && err == nil && now.ID != before.ID && self != nil && self.Seeded && self.Waiting != "":
+			c.out.warn("Node " + self.Name + " has been erased, and waits for " + self.Waiting + ". It can join when the cluster has a majority again.")
+			return true, nil
 		case err != nil || !now.Ready || (now.ID == before.ID && now.Epoch == before.Epoch):
 			return false, c.ctx.Err()
 		case now.ID == before.ID:

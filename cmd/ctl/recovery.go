@@ -14,8 +14,6 @@ import (
 	"github.com/warrenmq/warren/internal/remedy"
 )
 
-const standaloneRetainedWarning = "One queue group stores all retained MQTT messages. If this node has no replica of that group, ALL retained messages are lost."
-
 func recoveryCommands() []*command {
 	var force bool
 	return []*command{{
@@ -49,7 +47,7 @@ func recoveryCommands() []*command {
 		long: "A cluster that has lost its majority cannot accept changes. Start every surviving node, and run this command on one of them. " +
 			"The node exits. When you start it again, it forms a single-node cluster with the definitions and messages that it has.\n\n" +
 			"The command lists each queue whose replica on this node is absent, incomplete or possibly behind a running node, with the nodes that hold it. " +
-			"It then needs --force. The same applies to the retained MQTT messages. " + rescueHelp +
+			"It then needs --force. The same applies to the retained MQTT messages. " + discard.RescueHelp +
 			"\n\nThe new cluster rejects the other nodes until you move their data directories aside, which may hold the only copy of messages. " +
 			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
 		flags: func(f *pflag.FlagSet) {
@@ -59,11 +57,6 @@ func recoveryCommands() []*command {
 	}}
 }
 
-const rescueHelp = "To keep the messages that a running NODE has, stop all clients. Run force_standalone_khepri_boot --force on NODE, start it again, " +
-	"run backup NODE.backup there, and stop it. Then run this command with --force, start this node again, and run backup here too, " +
-	"because restore --overwrite deletes this node's copy. Only then run the listed restore commands. If a copy cannot be compared, keep both backups. " +
-	"If there are shovels, federation links, message TTLs or tiered streams, first take the precautions in docs/operate/recovery.md."
-
 func standAlone(c *call, force bool) error {
 	name, err := c.announce("Converting node %s to a single-node cluster ...")
 	if err != nil {
@@ -72,15 +65,22 @@ func standAlone(c *call, force bool) error {
 	var found struct{ Losses []string }
 	err = c.node.Post(c.ctx, fmt.Sprint("/standalone?force=", force), nil, &found)
 	if r := refusedWith(err, http.StatusPreconditionFailed); r != nil && json.Unmarshal(r.Body, &found) == nil {
-		err = remedy.With(&failure{code: exitUnavailable, text: "Nothing was changed, because node " + name + " lacks, or may lack, the data that is listed above. " +
-			"Start the nodes that are down if you can. To give the data up, use --force.\n" + rescueHelp}, remedy.Of(err)...)
+		text := "Nothing was changed, because node " + name + " lacks, or may lack, the data that is listed above. " +
+			"Start the nodes that are down if you can. To give the data up, use --force."
+		if all := strings.Join(found.Losses, ""); strings.Contains(all, "To keep them") || strings.Contains(all, "Cannot compare") { // names another survivor
+			text += "\n" + discard.RescueHelp
+		}
+		err = remedy.With(&failure{code: exitUnavailable, text: text}, remedy.Of(err)...)
 	} else if refusedWith(err, http.StatusConflict) != nil {
 		err = &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. " +
 			"Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
 	} else if err == nil && found.Losses == nil { // an older release lists nothing
-		found.Losses = []string{standaloneRetainedWarning}
+		found.Losses = []string{"One queue group stores all retained MQTT messages. If this node has no replica of that group, ALL retained messages are lost."}
 	}
 	for _, loss := range found.Losses {
+		if err == nil && !c.dryRun {
+			loss = strings.Replace(loss, "Would lose", "Loses", 1)
+		}
 		c.out.warn(loss)
 	}
 	if err == nil || found.Losses != nil {
@@ -89,7 +89,8 @@ func standAlone(c *call, force bool) error {
 	if err == nil && c.dryRun {
 		return c.wouldDo("stop node "+name+" and convert it to a single-node cluster", row{"losses": found.Losses})
 	}
-	return c.finished(err, "Node %s is stopping. Start it again to run it as a single-node cluster.", name)
+	return c.finished(err, "Node %s is stopping. Start it again to run it as a single-node cluster.\n"+
+		"To add the other nodes again, stop them, move their data directories aside, and start them with --seeds and --expect 0.", name)
 }
 
 func recoverQueues(c *call, force bool) error {
@@ -105,7 +106,7 @@ func recoverQueues(c *call, force bool) error {
 	}
 	copies, names := map[uint64]string{}, map[uint64][]row{}
 	for _, g := range lost {
-		copies[g.Group] = fmt.Sprintf("%s (recovery source of queue group %d)", cmp.Or(g.Source, "none"), g.Group)
+		copies[g.Group] = fmt.Sprintf("%s (queue group %d)", cmp.Or(g.Source, "none running"), g.Group)
 	}
 	if len(lost) > 0 { // a group without a leader has no counts
 		discard.List(c.ctx, c.node.Client, c.out.warn, "forced recovery can erase messages", false, func(q discard.Queue) string {

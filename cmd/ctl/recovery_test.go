@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+const standaloneRetainedWarning = "One queue group stores all retained MQTT messages. If this node has no replica of that group, ALL retained messages are lost."
+
 func TestRecoverQueuesCommandReportsWhichMessagesWouldBeLost(t *testing.T) {
 	for plan, want := range map[string]string{
 		`"missing":["n2","n3"],"heir":"n1"`:                       "erases the messages that are stored only on n2, n3.",
@@ -96,5 +98,21 @@ func TestForgettingANodeNamesItsLastCopies(t *testing.T) {
 	}
 	if r := run(t, new(fake).serve(t), "forget_cluster_node", "n2", "--replaced", "--force"); r.code != 0 || !strings.Contains(r.err, "cannot list the messages") {
 		t.Errorf("without the lists: exit code %d, %q", r.code, r.err)
+	}
+}
+
+func TestAForcedBootSaysWhatItDidAndWhatComesNext(t *testing.T) {
+	const loss, rescue = `{"losses":["Would lose ALL messages of queue 'q'.`, "To keep the messages that a running NODE has"
+	for _, c := range []struct{ response, want, unwanted string }{
+		{loss + `"]}`, "Loses ALL", "Would"},
+		{loss + `"]}`, "--expect 0", rescue},
+		{"412 " + loss + `"]}`, "Would lose ALL", rescue},
+		{"412 " + loss + ` Cannot compare with n2."]}`, "compare the messages", "Loses"},
+		{"412 " + loss + ` To keep them: restore"]}`, rescue, "--expect 0"},
+	} {
+		r := run(t, (&fake{answers: map[string]string{"POST /standalone": c.response}}).serve(t), "force_standalone_khepri_boot")
+		if text := r.out + r.err; !strings.Contains(text, c.want) || strings.Contains(text, c.unwanted) {
+			t.Errorf("%s: got %q, want %q without %q", c.response, text, c.want, c.unwanted)
+		}
 	}
 }

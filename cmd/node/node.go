@@ -57,9 +57,10 @@ type Node struct {
 	drainer     *maintenance.Drainer
 	resetter    *reset.Resetter
 	rejoiner    *rejoin.Rejoiner
-	rejoining   bool        // whether the stopped node must restart to rejoin its cluster
-	diverged    atomic.Bool // whether the node must restart because the cluster has abandoned a history that it has applied
-	wasAhead    bool        // whether it has restarted for that reason
+	survey      atomic.Value // see standalone.Survey.Previous
+	rejoining   bool         // whether the stopped node must restart to rejoin its cluster
+	diverged    atomic.Bool  // whether the node must restart because the cluster has abandoned a history that it has applied
+	wasAhead    bool         // whether it has restarted for that reason
 	retained    *retained.Store
 	replication *operator.Replication
 	management  *management.Server

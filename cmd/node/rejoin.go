@@ -56,12 +56,15 @@ func (b *builder) startsEmpty() bool {
 func (n *Node) forceRecovery(ctx context.Context, approve func(losses []string) error) error {
 	if err := n.cluster.Meta.StandAloneIf(ctx, func(state meta.StoredState, unreadable error) error {
 		survey := standalone.Survey{Self: n.cluster.Self.Node, Running: n.view.Running(), Open: n.cluster.Transports.Replica, Closed: n.cluster.Host.ClosedReplica}
+		survey.Previous = &n.survey
 		survey.LacksFiles = func(id uint64) bool {
 			g, open := n.cluster.Host.Group(id)
 			return open && g.MissingSegments() > 0
 		}
 		return approve(survey.Losses(ctx, state, unreadable))
-	}); err != nil {
+	}); errors.Is(err, meta.ErrNotFound) {
+		return errors.New("this node has not joined its cluster, so it has no data to continue with; run the command on a node that has kept its data directory")
+	} else if err != nil {
 		return err
 	}
 	n.rejoiner.Recovered()

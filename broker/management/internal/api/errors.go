@@ -171,3 +171,25 @@ func responseTo(err error) *Error {
 	}
 	return NewError(http.StatusInternalServerError, "internal_server_error", err.Error())
 }
+
+// Errors of forgetting a node. Each text states the remedy.
+var (
+	ErrNodeRunning = errors.New("stop it first")
+	ErrNeeded      = errors.New("restart it, wait until it is ready, and retire it with remove_node, which loses nothing")
+)
+
+// ForgetError returns the response to a failure to forget a node, or with replaced, its earlier data directories.
+func ForgetError(err error, node string, replaced bool) error {
+	switch {
+	case errors.Is(err, ErrNodeRunning):
+		return NewError(http.StatusConflict, "conflict", err.Error())
+	case errors.Is(err, ErrNeeded) && replaced:
+		return remedy.With(NewError(http.StatusPreconditionFailed, "precondition_failed",
+			"an earlier data directory of node "+node+" may hold the only copy of messages; start the node on that directory, or use force if it is lost"),
+			remedy.Run(remedy.DataLost, "forget_cluster_node --replaced --force -- %s", node))
+	case errors.Is(err, ErrNeeded): // remove_node needs the node to run
+		return remedy.With(NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error()),
+			remedy.Run(remedy.Intended, "remove_node -- %s", node).On(node), remedy.Run(remedy.DataLost, "forget_cluster_node --force -- %s", node))
+	}
+	return Unavailable(err)
+}

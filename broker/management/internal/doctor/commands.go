@@ -15,7 +15,7 @@ func (c *Cluster) commands(f *Finding) []remedy.Command {
 	run, role, vhost, queue, failback := remedy.Run, c.Health.Pair.Role, cmp.Or(f.VHost, "VHOST"), cmp.Or(f.Queue, "NAME"), remedy.Run("", "failback --yes")
 	recovery, suspend := run(lost, "recover_queues --force"), run(intended, "suspend_max_lag")
 	table := map[string][]remedy.Command{ // by kind, kind:cause or :cause
-		health.NodeDown: {run(lost, "remove_node -- %s", f.Node)}, health.NoLeader: {recovery},
+		health.NodeDown: {recovery, run(lost, "remove_node -- %s", f.Node)}, health.NoLeader: {recovery},
 		health.DirectoryMissing: {recovery, run(lost, "forget_cluster_node --replaced --force -- %s", f.Node)},
 		health.NodeNotServing: {run(lasts, "revive").On(f.Node), run("", "resume_listeners").On(f.Node),
 			run("", "remove_node -- %s", f.Node), run(intended, "remove_node --cancel -- %s", f.Node)},

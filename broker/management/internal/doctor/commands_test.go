@@ -48,6 +48,9 @@ func advisingFindings() (found []Finding) {
 	} {
 		add(health.Pair{Role: "primary", KeepsLosses: true}, Facts{}, problem(kind, ""))
 	}
+	onlyCopy := health.Group{Majority: health.NoMajority, Replicas: []health.Replica{{ReplicaFacts: health.ReplicaFacts{Node: "a"}}}}
+	down := health.Cluster{Groups: []health.Group{onlyCopy}, Problems: []health.Problem{problem(health.NodeDown, "")}}
+	found = append(found, Diagnose(&Facts{Cluster: Cluster{Health: down}}).Findings...)
 	for cause, role := range map[health.Cause]string{
 		"copy_failing": "standby", "switching": "fenced", "fenced": "fenced", "never_served": "fenced", "diverged": "primary", "standby_unreachable": "primary",
 	} {

@@ -121,6 +121,10 @@ func (c *Cluster) explainDown(f *Finding, p *health.Problem) {
 			"and doctor on that node shows more. Otherwise, start it."
 	}
 	f.Remedy += " If it is gone for good, remove it with warrenctl remove_node."
+	blocks := func(g health.Group) bool { return !g.Unused && g.Majority == health.NoMajority && g.Lists(p.Node) }
+	if c.Health.Meta.Majority != health.NoMajority && slices.ContainsFunc(c.Health.Groups, blocks) {
+		f.Remedy += " Before that, its queue groups without a majority need warrenctl recover_queues --force, which can lose messages."
+	}
 }
 
 func (c *Cluster) has(kind string) bool {

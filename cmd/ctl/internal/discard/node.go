@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
@@ -45,4 +47,24 @@ func Node(ctx context.Context, c *control.Client, node string, replaced bool) []
 		}
 	}
 	return health.RemovalLosses(groups, queues, node, replaced)
+}
+
+// Reset warns of the queues that can lose messages when a node is reset.
+func Reset(ctx context.Context, c *control.Client, warn func(string), node string, force bool) {
+	List(ctx, c, warn, "the reset deletes the messages on node "+node+" that it cannot move", true, func(q Queue) string {
+		if (q.Group == 0 && q.Node == node) || (force && slices.Contains(q.Members, node)) {
+			return cmp.Or(strings.Join(slices.DeleteFunc(q.Online, func(n string) bool { return n == node }), ", "), "none") + " running"
+		}
+		return ""
+	})
+}
+
+// WarnOfMajority warns, and reports true, if too few other voters run for the meta group to continue without a node.
+func WarnOfMajority(s *control.Status, warn func(string)) (lost bool) {
+	others := slices.DeleteFunc(slices.Clone(s.Meta.Voters), func(id string) bool { return id == s.ID })
+	running := slices.DeleteFunc(slices.Clone(s.Nodes), func(n control.Member) bool { return !n.Alive || !slices.Contains(others, n.ID) })
+	if lost = len(others) > 0 && len(running) <= len(others)/2; lost {
+		warn("the cluster will have no majority without node " + s.Name + ", and will stop serving clients. Start the other nodes first if you can.")
+	}
+	return lost
 }

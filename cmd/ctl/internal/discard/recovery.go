@@ -75,3 +75,10 @@ func (p Plan) Outcome() string {
 	}
 	return fmt.Sprintf("Queue group %d continues from its replica on %s.", p.Group, p.Source)
 }
+
+// RescueHelp is the procedure that keeps the messages of another survivor during a forced boot.
+const RescueHelp = "To keep the messages that a running NODE has, stop all clients. Run force_standalone_khepri_boot --force on NODE, start it again, " +
+	"run backup NODE.backup there, and stop it. Then run this command with --force, start this node again, and run backup here too, " +
+	"because restore --overwrite deletes this node's copy. Only then run the listed restore commands. If a copy cannot be compared, keep both backups: " +
+	"restore the queue from NODE.backup into a separate, empty node, compare the messages, and republish the missing ones. " +
+	"If there are shovels, federation links, message TTLs or tiered streams, first take the precautions in docs/operate/recovery.md."

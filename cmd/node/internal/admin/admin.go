@@ -122,7 +122,7 @@ func (s *Server) addQueries(mux *http.ServeMux) {
 		r := s.cfg.Health.Report()
 		return control.Self{
 			Name: s.cfg.Name, Ready: r.Waiting == "", PID: os.Getpid(), Waiting: r.Waiting, Drained: r.Drained,
-			Reloading: s.Reloading(), ReloadError: s.cfg.ReloadError,
+			Reloading: s.Reloading(), ReloadError: s.cfg.ReloadError, Seeded: s.cfg.Resetter.Seeded(),
 		}
 	})
 	get("/digests", func(*http.Request) any { return s.cfg.Replication.Digests() })

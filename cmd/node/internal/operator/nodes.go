@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,15 @@ func (n Nodes) ForgetReplaced(ctx context.Context, name string, force bool) (int
 		err = management.ErrNeeded
 	}
 	return removed, err
+}
+
+// CheckForget is the dry run of ForgetNode or ForgetReplaced, so dryrun.Active must hold for ctx.
+func (n Nodes) CheckForget(ctx context.Context, name string, replaced, force bool) error {
+	if replaced {
+		_, err := n.ForgetReplaced(ctx, name, force)
+		return err
+	}
+	return cmp.Or(n.ForgetNode(ctx, name, force), n.Meta.Current(ctx))
 }
 
 // Groups returns the placement of the queue groups, using node names instead of ServerIDs.

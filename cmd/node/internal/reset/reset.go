@@ -71,11 +71,14 @@ func New(cfg Config) *Resetter { return &Resetter{cfg: cfg} }
 // Pending reports whether a reset or join command has been accepted and is waiting for the node to stop.
 func (r *Resetter) Pending() bool { return r.pending.Load() != nil }
 
+// Seeded reports whether the node joins its cluster again after a reset.
+func (r *Resetter) Seeded() bool { return len(r.cfg.Seeds) > 0 }
+
 // Reset schedules a reset, after making the node leave its cluster. If no reset is needed, notNeeded gives the reason. With force, Reset
 // proceeds even if the node cannot leave its cluster, or if it is the only node and has user data.
 func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err error) {
 	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // a node cut off from the majority cannot complete stop_app, so a forced reset skips that prerequisite
-	switch seeded := len(r.cfg.Seeds) > 0; {
+	switch seeded := r.Seeded(); {
 	case !cutOff && !r.cfg.Ineligible.Is(nodestate.Maintenance):
 		return "", r.advise(ErrServing, stopApp)
 	case !cutOff && !r.cfg.Serving():
@@ -94,11 +97,12 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 		return "", r.accept(ctx, datadir.Plan{Alone: true}, true)
 	case seeded && !force && r.knownEmpty(ctx):
 		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
-	case dryrun.Active(ctx):
-		dryrun.Unchecked(ctx, "whether the other nodes can take over this node's replicas")
+	case dryrun.Active(ctx) && force:
 		return "", nil
 	default:
-		if err := r.cfg.AwaitSettled(ctx); err != nil && !force { // after leaving, the node can no longer commit them
+		if dryrun.Active(ctx) {
+			dryrun.Unchecked(ctx, "whether the other nodes have room for this node's replicas")
+		} else if err := r.cfg.AwaitSettled(ctx); err != nil && !force { // after leaving, the node can no longer commit them
 			return "", r.advise(fmt.Errorf("nothing was deleted: %w. "+
 				"Try again later, or use force_reset to have their messages delivered again", err), forceReset)
 		}

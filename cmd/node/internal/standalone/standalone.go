@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -27,6 +29,8 @@ type Survey struct {
 	Closed  func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
 	// LacksFiles reports whether this node's replica is open and lacks stream segment files.
 	LacksFiles func(group uint64) bool
+	// Previous keeps the last survey, so that a survivor stays listed after the operator has backed it up and stopped it.
+	Previous *atomic.Value
 }
 
 // unknown is the index of a replica that may have data, but does not report how much.
@@ -82,9 +86,17 @@ func (s Survey) Losses(ctx context.Context, state meta.StoredState, unreadable e
 	for _, id := range append(slices.Clone(s.Running), s.Self) { // this node comes last, so that entries in flight have arrived
 		ends[id] = s.positions(ctx, id, state)
 	}
+	previous, _ := s.Previous.Load().(map[string]map[uint64]position)
+	for id, earlier := range previous {
+		if ends[id] == nil && earlier[0].index != unknown && previous[s.Self][0] == ends[s.Self][0] { // the meta group has not advanced
+			ends[id] = earlier
+		}
+	}
+	s.Previous.Store(ends)
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(ends)), func(id string) bool { return id == s.Self })
 	latest := func(group uint64) (name, doubt string) {
 		most := ends[s.Self][group]
-		for _, id := range s.Running {
+		for _, id := range others {
 			if order, known := ends[id][group].compare(most); !known {
 				doubt += " Cannot compare with " + security.NodeName(id) + "."
 			} else if order > 0 {
@@ -94,7 +106,8 @@ func (s Survey) Losses(ctx context.Context, state meta.StoredState, unreadable e
 		return name, doubt
 	}
 	if node, doubt := latest(0); node != "" {
-		losses = append(losses, "Would lose the latest definitions, with any queue that they declare. To keep them, run this command on "+node+" instead."+doubt)
+		losses = append(losses, "Would lose the latest definitions, with any queue that they declare. To keep them, run this command on "+node+" instead. "+
+			"This node cannot name those queues. If you continue here, restore from "+node+".backup each queue that list_queues shows only on "+node+"."+doubt)
 	} else if doubt != "" {
 		losses = append(losses, "May lose the latest definitions, with any queue that they declare."+doubt)
 	}
@@ -116,11 +129,15 @@ func (s Survey) Losses(ctx context.Context, state meta.StoredState, unreadable e
 			continue
 		}
 		var holders []string
-		for _, id := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Replicas, s.Running)))) {
-			if ends[id][g.ID].index > 0 {
-				holders = append(holders, security.NodeName(id)+" (running)")
-			} else if ends[id] == nil {
-				holders = append(holders, security.NodeName(id)+" (down)")
+		for _, id := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Replicas, others)))) {
+			switch name, runs := security.NodeName(id), id == s.Self || slices.Contains(s.Running, id); {
+			case ends[id] != nil && ends[id][g.ID].index == 0:
+			case runs:
+				holders = append(holders, name+" (running)")
+			case slices.ContainsFunc(s.Running, func(other string) bool { return security.NodeName(other) == name }):
+				holders = append(holders, name+" (running on another data directory)")
+			default:
+				holders = append(holders, name+" (down)")
 			}
 		}
 		add := func(what, remedy string) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -38,7 +39,7 @@ func losses(t *testing.T, state meta.StoredState, metaGroup, queueGroup replicas
 		running = append(running, third)
 	}
 	s := Survey{
-		Self: self, Running: running,
+		Self: self, Running: running, Previous: new(atomic.Value),
 		LacksFiles: func(uint64) bool { return queueGroup[missingFiles] != nil },
 		Open: func(_ context.Context, id string, group uint64) (peer.Replica, error) {
 			if r, open := []replicas{metaGroup, queueGroup}[group][id].(peer.Replica); open {
@@ -142,5 +143,26 @@ func TestLossesIncludeDataOutsideDeclaredQueues(t *testing.T) {
 	}
 	if got := (Survey{}).Losses(t.Context(), meta.StoredState{}, errors.New("corrupt")); len(got) != 1 {
 		t.Errorf("unreadable definitions are reported as %q", got)
+	}
+}
+
+func TestAStoppedSurvivorStaysListedUntilTheMetaGroupAdvances(t *testing.T) {
+	state := meta.StoredState{Level: level.Seventh, RetainedGroup: 1, Definitions: topology.New(), Groups: []meta.GroupInfo{{ID: 1, Replicas: []string{self, other}}}}
+	s, metaIndex := Survey{Self: self, Running: []string{other}, Previous: new(atomic.Value), LacksFiles: func(uint64) bool { return false }}, uint64(8)
+	s.Open = func(_ context.Context, _ string, group uint64) (peer.Replica, error) {
+		return []peer.Replica{{LastTerm: 2, Last: metaIndex}, {}}[group], nil
+	}
+	s.Closed = func(_ context.Context, id string, _ uint64) (peer.ClosedReplica, error) {
+		return peer.ClosedReplica{LastIndex: map[string]uint64{self: 5, other: 9}[id]}, nil
+	}
+	for _, holder := range []string{"b (running)", "b (down)", "b (down)"} {
+		if got := strings.Join(s.Losses(t.Context(), state, nil), ""); !strings.HasSuffix(got, holder+". Cannot compare with b.") {
+			t.Errorf("with %s: got %q", holder, got)
+		}
+		s.Running = nil
+	}
+	metaIndex++
+	if got := s.Losses(t.Context(), state, nil); got != nil {
+		t.Errorf("after the cluster has had a majority again: got %q", got)
 	}
 }
