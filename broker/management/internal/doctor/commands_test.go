@@ -50,6 +50,7 @@ func advisingFindings() (found []Finding) {
 	}
 	onlyCopy := health.Group{Majority: health.NoMajority, Replicas: []health.Replica{{ReplicaFacts: health.ReplicaFacts{Node: "a"}}}}
 	down := health.Cluster{Groups: []health.Group{onlyCopy}, Problems: []health.Problem{problem(health.NodeDown, "")}}
+	down.Meta.Majority = health.UnconfirmedMajority
 	found = append(found, Diagnose(&Facts{Cluster: Cluster{Health: down}}).Findings...)
 	for cause, role := range map[health.Cause]string{
 		"copy_failing": "standby", "switching": "fenced", "fenced": "fenced", "never_served": "fenced", "diverged": "primary", "standby_unreachable": "primary",

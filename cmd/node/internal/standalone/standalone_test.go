@@ -147,7 +147,8 @@ func TestLossesIncludeDataOutsideDeclaredQueues(t *testing.T) {
 }
 
 func TestAStoppedSurvivorStaysListedUntilTheMetaGroupAdvances(t *testing.T) {
-	state := meta.StoredState{Level: level.Seventh, RetainedGroup: 1, Definitions: topology.New(), Groups: []meta.GroupInfo{{ID: 1, Replicas: []string{self, other}}}}
+	groups := []meta.GroupInfo{{ID: 1, Replicas: []string{self, other}}}
+	state := meta.StoredState{Level: level.Seventh, RetainedGroup: 1, Definitions: topology.New(), Groups: groups}
 	s, metaIndex := Survey{Self: self, Running: []string{other}, Previous: new(atomic.Value), LacksFiles: func(uint64) bool { return false }}, uint64(8)
 	s.Open = func(_ context.Context, _ string, group uint64) (peer.Replica, error) {
 		return []peer.Replica{{LastTerm: 2, Last: metaIndex}, {}}[group], nil
