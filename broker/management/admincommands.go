@@ -132,7 +132,7 @@ func (s *nodeAPI) forgetting(forget api.Handler, replaced bool, unchecked string
 			return api.ForgetError(err, p["node"], replaced)
 		}
 		groups, home := s.removals.queueGroups, func(q *topology.Queue) string { return s.removals.queues.placeOf(q).Leader }
-		return sandbox.ReplyLosses(w, s.removals.defs, home, groups.assess(groups.clusterViews(r.Context())).Groups, p["node"], replaced)
+		return sandbox.ReplyLosses(w, r, s.removals.defs, home, groups.assess(groups.clusterViews(r.Context())).Groups, p["node"], replaced)
 	}
 }
 

@@ -314,11 +314,22 @@ func TestTheDryRunOfForgettingANodeNamesWhatItDiscards(t *testing.T) {
 	w.sight = LocalView{Node: "n1", Groups: []GroupMember{{Group: 2, Leading: true}}}
 	const solo = `"--force gives up a replica on n2 that may have the only copy of messages in queue group 1. ` +
 		`Queues: 'solo' in vhost '/'. Other running replicas: none."]}`
-	w.steps([]step{
-		{path + "n2?force=true", 200, solo},
-		{path + "n2/replaced?force=true", 200, `{"losses":[` + solo},
-		{path + "n1?force=true", 200, "group 2. Queues: 'here' in vhost '/'."},
-		{path + "n2?force=true", 200, "Queues: 'fleeting' in vhost '/'. Other copies: none."},
-		{path + "n1/replaced?force=true", 204, ""}, // the node keeps its current data directory
-	})
+	for node, want := range map[string]string{
+		"n2":          solo,
+		"n2/replaced": `{"losses":[` + solo,
+		"n1":          "group 2. Queues: 'here' in vhost '/'.",
+		"n2/":         "Queues: 'fleeting' in vhost '/'. Other copies: none.",
+		"n1/replaced": `{"losses":[]}`, // the node keeps its current data directory
+	} {
+		r := httptest.NewRequest(http.MethodDelete, "/api/warren/dry-run/warren/nodes/"+strings.TrimSuffix(node, "/")+"?force=true", nil)
+		plain, listed := httptest.NewRecorder(), httptest.NewRecorder()
+		w.server.Operator().ServeHTTP(plain, r)
+		if warned := plain.Header().Get("Warren-Losses") != ""; plain.Code != http.StatusNoContent || warned == (node == "n1/replaced") {
+			t.Errorf("%s: the response is %d with %v", node, plain.Code, plain.Header())
+		}
+		r.Header.Set("Prefer", "return=representation")
+		if w.server.Operator().ServeHTTP(listed, r); listed.Code != http.StatusOK || !strings.Contains(listed.Body.String(), want) {
+			t.Errorf("%s: the list is %d %s, want %s", node, listed.Code, listed.Body, want)
+		}
+	}
 }

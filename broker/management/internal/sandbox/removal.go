@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
@@ -9,7 +10,10 @@ import (
 )
 
 // ReplyLosses ends the dry run of a node's removal with health.RemovalLosses. The function home names the node of a queue without replicas.
-func ReplyLosses(w http.ResponseWriter, defs api.Catalog, home func(*topology.Queue) string, groups []health.Group, node string, replaced bool) error {
+// Released clients expect 204, so the list is sent only on request.
+func ReplyLosses(
+	w http.ResponseWriter, r *http.Request, defs api.Catalog, home func(*topology.Queue) string, groups []health.Group, node string, replaced bool,
+) error {
 	var queues []health.PlacedQueue
 	defs.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
@@ -23,8 +27,11 @@ func ReplyLosses(w http.ResponseWriter, defs api.Catalog, home func(*topology.Qu
 			queues[i].Node = home(&topology.Queue{Home: q.Node})
 		}
 	}
-	if losses := health.RemovalLosses(groups, queues, node, replaced); losses != nil {
-		return api.Reply(w, map[string][]string{"losses": losses})
+	losses := health.RemovalLosses(groups, queues, node, replaced)
+	if strings.Contains(r.Header.Get("Prefer"), "return=representation") {
+		return api.Reply(w, map[string][]string{"losses": append([]string{}, losses...)})
+	} else if losses != nil {
+		w.Header().Set("Warren-Losses", "the removal may discard messages; to list their queues, send Prefer: return=representation")
 	}
 	return api.Done(w, false)
 }
