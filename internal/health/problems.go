@@ -107,8 +107,11 @@ func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
 		summary := strings.TrimSuffix("Node "+n.Name+" is down: "+why.Text, ": ")
 		return []Problem{{Kind: NodeDown, Cause: string(why.Cause), Node: n.Name, Summary: summary, Paths: n.Paths}}
 	}
-	if n.State == Unreachable {
-		why := Fault(n.Paths...)
+	replaced := slices.ContainsFunc(c.Meta.Replicas, func(r Replica) bool { return r.Node == n.Name && r.Replaced })
+	if why := Fault(n.Paths...); replaced && n.Report != nil && n.Report.Waiting != "" && c.Meta.Majority == NoMajority {
+		// Its peers still look for the earlier server, whose address they do not know.
+		add(DirectoryMissing, NoMetadataMajority, "has started on another data directory, and cannot join a cluster that has no majority")
+	} else if n.State == Unreachable {
 		add(NodeUnreachable, string(why.Cause), "runs, but is unreachable from "+otherEnds(n.Paths, n.Name)+": "+why.Text)
 		found[0].Paths = n.Paths
 	}

@@ -59,5 +59,8 @@ func TestCommandsPredictTheirResultsWhileANodeIsDown(t *testing.T) {
 	}
 	w.insist(ctx, t, n1, "n3 (running on another data directory)", "force_standalone_khepri_boot", "--force", "--dry-run")
 	expect(n1, "recover_queues --force --dry-run", false, "no majority")
+	if report := w.awaitDoctor(ctx, t, n1, "data_directory_missing", true); strings.Contains(report, "--seeds") {
+		t.Errorf("doctor blames the seeds: %s", report)
+	}
 	must(t, errors.Join(n2.Start(), n3.AwaitReady(ctx)))
 }

@@ -162,6 +162,11 @@ func (c *Cluster) explainTwoReplicas(f *Finding, limiting []uint64) {
 }
 
 func (c *Cluster) explainMissingDirectory(f *Finding, p *health.Problem) {
+	if p.Cause == health.NoMetadataMajority {
+		f.Severity, f.Evidence = Critical, []string{"Its previous directory has its replica of the meta group, and may hold the only copy of messages."}
+		f.Remedy = "Stop " + p.Node + ", mount the volume with that directory, and start the node. If the directory is lost, see the finding " + p.Cause + "."
+		return
+	}
 	f.Severity, f.Evidence = Critical, []string{"That directory may hold the only copy of messages in these queue groups: " + list(p.Groups) + "."}
 	var queues []QueueName
 	for _, group := range p.Groups {
