@@ -130,6 +130,9 @@ func (k *campaign) runAdvised(ctx context.Context, c *cluster, n *node, advised 
 			args[i] = fmt.Sprint("recovered", k.stats["advised "+args[0]])
 		case "FILE":
 			args[i] = filepath.Join(k.TempDir, fmt.Sprint("advised", k.stats["advised "+args[0]]))
+			if args[0] == "restore" {
+				args[i] = k.restoring
+			}
 		case "VHOST":
 			args[i] = "/"
 		}

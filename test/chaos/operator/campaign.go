@@ -44,6 +44,7 @@ type campaign struct {
 	healLink  func()    // nil while the link works
 	unsettled time.Time // see settleTime
 	backups   []string  // the files, oldest first
+	restoring string    // the file of the last restore that has failed
 }
 
 // Run starts the clusters, and runs a history on them. The caller stops the machines.

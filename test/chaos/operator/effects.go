@@ -99,7 +99,11 @@ func (k *campaign) standAlone(ctx context.Context, e effect) error {
 // restored accounts for restore --overwrite. It deletes messages on purpose, so the other cluster need not keep them either. If it runs to
 // its end but leaves out a queue, its advice must bring back the saved messages.
 func (k *campaign) restored(ctx context.Context, e effect) error {
-	file, err := os.ReadFile(e.args[slices.IndexFunc(e.args, func(arg string) bool { return slices.Contains(k.backups, arg) })])
+	name := e.args[slices.IndexFunc(e.args, func(arg string) bool { return slices.Contains(k.backups, arg) })]
+	if e.result.code != 0 {
+		k.restoring = name
+	}
+	file, err := os.ReadFile(name)
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ func (c *Cluster) commands(f *Finding) []remedy.Command {
 		"stream_copy_unfinished": {run(lasts, "migrate --from URL"), run(intended, "finish_stream_copy --vhost %s -- %s", vhost, queue)},
 		"messages_skipped":       {run(intended, "delete_stream_offset --vhost %s --stream %s --reference %s", vhost, queue, f.subject)},
 		"leak_suspected":         {run(intended, "close_connection NAME leak"), run(intended, "close_all_user_connections -- %s leak", f.user)},
+		":publisher_replaced":    {run(lasts, "restore FILE --vhost %s --queue %s", vhost, queue)},
 		":access_refused":        {run(intended, "set_permissions --vhost %s NAME PATTERN PATTERN PATTERN", vhost)},
 	}
 	if strings.Contains(f.Remedy, health.LossRemedy(true)) {

@@ -62,7 +62,10 @@ func advisingFindings() (found []Finding) {
 	add(health.Pair{Blocking: true}, Facts{
 		Blocked: []Client{{}}, Queues: []Queue{paused, {Name: "s", Copying: true}}, Overtaken: []Overtaken{{Name: "c"}},
 		Consumers: []Consumer{{Refused: rejectsInARow}}, Holders: []*Holder{{HoardedChannels: leakedChannels, IdleConnections: leakedConnections}},
-		Refusals: []Refusal{{Entry: refusal.Entry{Key: refusal.Key{Reason: refusal.AccessRefused}, Count: 100, Began: time.Minute}}},
+		Refusals: []Refusal{
+			{Entry: refusal.Entry{Key: refusal.Key{Reason: refusal.AccessRefused}, Count: 100, Began: time.Minute}},
+			{Entry: refusal.Entry{Key: refusal.Key{Reason: refusal.PublisherReplaced}, Count: 100, Began: time.Minute}},
+		},
 	})
 	return append(found, twoReplicasFinding())
 }

@@ -177,6 +177,8 @@ func explainByTimeouts(found []Finding, all []Refusal) {
 	}
 }
 
+const unfinishedRestore = "A stream also refuses messages until its restore is complete. If that was interrupted, run warrenctl restore again with the same backup."
+
 var refusalRemedies = map[refusal.Reason]string{
 	refusal.AccessRefused:      "Grant the permission with warrenctl set_permissions or set_topic_permissions, or correct the application.",
 	refusal.NotFound:           "Declare the queue or exchange, or correct its name in the application.",
@@ -189,7 +191,7 @@ var refusalRemedies = map[refusal.Reason]string{
 		"A transient queue also refuses messages when its node is full.",
 	refusal.TooLarge:           "Send smaller messages, or raise the size limit that applies, such as max_message_size.",
 	refusal.TransactionAborted: "Remove the cause that the error names, and let the application repeat the transaction.",
-	refusal.PublisherReplaced:  "Give each running producer its own publisher reference. A stream also refuses messages while it is restored.",
+	refusal.PublisherReplaced:  "Give each running producer its own publisher reference. " + unfinishedRestore,
 	refusal.LoginFailed:        "Correct the client's user name, password or token. The node's log has the reason.",
 	refusal.TLSFailed:          "Check the certificates and TLS versions of both sides, and that the client uses TLS on this port.",
 	refusal.VHostNotFound:      "Create the virtual host, or correct its name in the application.",
