@@ -50,6 +50,8 @@ func TestAfterAForcedBootAShovelSkipsOnlyWhatItHasForwarded(t *testing.T) {
 		"shorter":                {stored{4, 5}, identity("c", "b"), []stored{{0, 1}, {1, 2}}, epoch + 2, 2},
 		"shorter, and has grown": {stored{2, 5}, identity("c", "b"), []stored{{0, 1}, {1, 5}, {epoch + 2, 9}, {epoch + 3, 9}}, epoch + 4, 2},
 		"a second forced boot":   {stored{epoch + 4, 5}, identity("c", "b"), []stored{{0, 1}, {epoch + 1, 2}}, 2*epoch + 2, epoch + 2},
+		"recover_queues":         {stored{4, 5}, identity("a", "b"), []stored{{0, 1}, {1, 2}}, epoch + 2, 2},
+		"reused, recover_queues": {stored{4, 5}, identity("a", "b"), []stored{{0, 1}, {1, 7}}, epoch + 2, 0},
 		"another cluster":        {stored{4, 5}, identity("c", "d"), []stored{{0, 1}, {1, 2}}, epoch + 2, 0},
 		"reused offsets":         {stored{4, 5}, identity("c", "b"), []stored{{0, 1}, {1, 7}}, epoch + 2, 0},
 		"another survivor":       {stored{epoch + 4, 5}, identity("c", "b"), []stored{{0, 1}, {1, 2}}, 2*epoch + 2, 0},

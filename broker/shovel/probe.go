@@ -39,6 +39,8 @@ func (c *cursor) probe(ctx context.Context) error {
 		return nil
 	case end.reported && at.Stream != "" && at.Stream != end.origin.Stream:
 		return c.recognize(ctx, end.origin)
+	case end.reported && at.Stream != "" && at.Appended != 0 && isLaterEpoch(end.origin.Offset, at.Next): // the gap could hide reused offsets
+		return c.recognize(ctx, end.origin)
 	case end.reported && end.origin.Offset < at.Next:
 		return c.rewind(0)
 	case end.reported && at.rereads() && at.Appended != 0 && !c.filtered:
@@ -61,8 +63,9 @@ func (c *cursor) probe(ctx context.Context) error {
 	return nil
 }
 
-// recognize adopts a stream's new identity if only its cluster ID has changed, as in a forced boot. Another cluster can have the same queue
-// ID, so the proof is the last forwarded message with its append time. Without that time, open reads the stream from its beginning.
+// recognize adopts a stream's new identity if only its cluster ID has changed, as in a forced boot, and also checks a stream after
+// recover_queues. Another cluster can have the same queue ID, so the proof is the last forwarded message with its append time.
+// Without that time, open reads the stream from its beginning.
 func (c *cursor) recognize(ctx context.Context, end origin.Origin) error {
 	at := c.head.position
 	if at.Appended == 0 || !origin.SameQueueID(at.Stream, end.Stream) {
@@ -92,7 +95,7 @@ func (c *cursor) recognize(ctx context.Context, end origin.Origin) error {
 func (c *cursor) resumeAfterSurvivor(ctx context.Context, next int64) error {
 	at := &c.head.position
 	lost := int64(queue.Distance(0, uint64(at.Next))) - int64(queue.Distance(0, uint64(next)))
-	if lost <= 0 || lost >= at.Next || next+lost <= at.Next { // the last means that the epoch is not a later one
+	if lost <= 0 || lost >= at.Next || !isLaterEpoch(next, at.Next) {
 		return c.rewind(0)
 	}
 	kept, err := c.read(ctx, at.Next-lost-1, rereadTimeout)
@@ -105,6 +108,12 @@ func (c *cursor) resumeAfterSurvivor(ctx context.Context, next int64) error {
 	c.logger.Warn("a forced boot has removed forwarded messages from the shovel's source; continuing with the new ones", "messages", lost)
 	at.Next, at.Digest, at.Properties, at.Appended, at.Protocol = kept.Next, kept.Digest, kept.Properties, kept.Appended, c.protocol
 	return nil
+}
+
+// isLaterEpoch reports whether a forced recovery has happened between two offsets.
+func isLaterEpoch(offset, earlier int64) bool {
+	base := func(n int64) uint64 { return uint64(n) - queue.Distance(0, uint64(n)) }
+	return base(offset) > base(earlier)
 }
 
 // readLast reads the message before the position, or else the next one that the stream has. retained is false if the source reports that
