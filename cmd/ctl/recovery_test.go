@@ -116,3 +116,19 @@ func TestAForcedBootSaysWhatItDidAndWhatComesNext(t *testing.T) {
 		}
 	}
 }
+
+func TestAWarningOfALastCopyMentionsTheStandby(t *testing.T) {
+	for role, mentions := range map[string]int{"primary": 1, "none": 0} {
+		dir := (&fake{answers: map[string]string{
+			getStandby: `{"role":"` + role + `"}`, "GET /status": "{}", "POST /reset": `"Nothing to do"`,
+			"GET /api/warren/recovery": `[{"group":1,"queues":1}]`,
+			"GET /api/warren/groups":   `[{"id":1,"replicas":[{"node":"n1"}]}]`,
+			"GET /api/queues":          `[{"vhost":"/","name":"solo","group":1,"members":["n1"]}]`,
+		}}).serve(t)
+		for _, args := range []string{"recover_queues", "force_reset", "forget_cluster_node n1 --force --dry-run"} {
+			if r := run(t, dir, strings.Fields(args)...); strings.Count(r.err, "The standby may have") != mentions {
+				t.Errorf("%s with role %s: %q", args, role, r.err)
+			}
+		}
+	}
+}

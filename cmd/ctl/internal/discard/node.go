@@ -46,7 +46,11 @@ func Node(ctx context.Context, c *control.Client, node string, replaced bool) []
 			groups[i].Replicas = append(groups[i].Replicas, health.Replica{ReplicaFacts: facts})
 		}
 	}
-	return health.RemovalLosses(groups, queues, node, replaced)
+	losses := health.RemovalLosses(groups, queues, node, replaced)
+	if i := slices.IndexFunc(losses, func(text string) bool { return strings.HasSuffix(text, "running replicas: none.") }); i >= 0 {
+		losses[i] += standbyNote(ctx, c)
+	}
+	return losses
 }
 
 // Reset warns of the queues that can lose messages when a node is reset.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/control"
@@ -55,9 +56,23 @@ func List(ctx context.Context, c *control.Client, warn func(string), action stri
 		byCopies[text] = append(byCopies[text], q)
 	}
 	delete(byCopies, "")
+	inStandby := sync.OnceValue(func() string { return standbyNote(ctx, c) })
 	for _, text := range slices.Sorted(maps.Keys(byCopies)) {
-		warn(Describe(action, text, byCopies[text]...))
+		if strings.HasPrefix(text, "none running") {
+			warn(Describe(action, text, byCopies[text]...) + inStandby())
+		} else {
+			warn(Describe(action, text, byCopies[text]...))
+		}
 	}
+}
+
+// standbyNote returns a sentence that mentions the cluster's standby, or "" if it has none or does not say.
+func standbyNote(ctx context.Context, c *control.Client) string {
+	var s standby.Status
+	if c.Get(ctx, control.Path("standby"), &s) != nil || s.Role != "primary" {
+		return ""
+	}
+	return " The standby may have some of these messages, which was not verified."
 }
 
 // OnPrimary describes the other copies of the messages that follow discards. The command does not compare the two clusters.
