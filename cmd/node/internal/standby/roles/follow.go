@@ -131,8 +131,8 @@ func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.Fo
 	}
 	data, err := c.ReplacedData(ctx, o.NewPairUsers)
 	if err == nil && data != "" {
-		err = remedy.With(standby.Conflict("this cluster is not empty: it has %s. It may have the last copy of its messages, so run backup first. "+
-			"Then use --overwrite to replace all its data with the primary's", data), pair.BackUpAndOverwrite()...)
+		err = remedy.With(standby.Conflict("this cluster is not empty: it has %s; it may have the last copy of its messages, so run backup first, "+
+			"and then use --overwrite to replace all its data with the primary's", data), pair.BackUpAndOverwrite()...)
 	}
 	return o, err
 }
