@@ -124,10 +124,13 @@ func (v *LocalView) reaches(other *health.Node) bool {
 
 // metaFacts describes the voters of the meta group. A voter's lag is measured against the longest log that any node has reported.
 func metaFacts(h Health, views []LocalView) (g health.GroupFacts) {
-	var longest uint64
+	longest, voters := uint64(0), h.MetadataVoters
 	for i := range views {
-		if r := views[i].Report; r != nil {
-			longest = max(longest, r.MetaIndex)
+		if r := views[i].Report; r != nil && r.MetaIndex > longest {
+			longest = r.MetaIndex
+			if !slices.ContainsFunc(views, knowsMetaLeader) { // this node may have missed new voters, and nothing will tell it
+				voters = max(h.MetadataVoters, r.MetaVoters)
+			}
 		}
 	}
 	for _, name := range h.MetadataNodes {
@@ -141,7 +144,7 @@ func metaFacts(h Health, views []LocalView) (g health.GroupFacts) {
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
-	for i := range h.MetadataVoters - len(h.MetadataNodes) {
+	for i := range voters - len(h.MetadataNodes) {
 		name := "(unknown)"
 		if i < len(h.MetadataReplaced) {
 			name = h.MetadataReplaced[i]

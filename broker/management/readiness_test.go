@@ -137,3 +137,16 @@ func TestAnOlderNodeIsUnknownAndItsReplicasCountUnlessItHasADiskAlarm(t *testing
 		}
 	}
 }
+
+// Node n1 was down while the meta group grew to five voters, of which only n1 and n2 are left.
+func TestALeaderlessNodeCountsTheVotersOfTheLongestLog(t *testing.T) {
+	for leaderless, want := range map[bool]int{true: 5, false: 3} {
+		views := []LocalView{
+			{Node: "n1", Report: &health.Report{MetaIndex: 10, MetaVoters: 3, NoMetaLeader: true}},
+			{Node: "n2", Report: &health.Report{MetaIndex: 50, MetaVoters: 5, NoMetaLeader: leaderless}},
+		}
+		if g := metaFacts(Health{MetadataNodes: []string{"n1", "n2", "n3"}, MetadataVoters: 3}, views); len(g.Replicas) != want {
+			t.Errorf("without a leader: %t; got %d voters, want %d", leaderless, len(g.Replicas), want)
+		}
+	}
+}

@@ -139,7 +139,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
 		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(), CertificatesChecked: true, CannotConfirm: s.LeaderUnusable,
-		OpenFileLimit: c.cfg.OpenFileLimit, Paused: c.cfg.Paused(), ReopenError: c.cfg.Endpoints.ReopenError(),
+		OpenFileLimit: c.cfg.OpenFileLimit, Paused: c.cfg.Paused(), ReopenError: c.cfg.Endpoints.ReopenError(), MetaVoters: len(s.Voters),
 	}
 	r.Certificates, _ = c.cfg.Certificates.problems()
 	files := c.cfg.Host.SegmentUsage()
