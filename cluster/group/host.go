@@ -504,14 +504,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		g.closeTransport()
 		return nil, err
 	}
-	g.elections.latest.Store(g.raft.CurrentTerm())
-	g.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		g.elections.recordTerm(o.Raft.CurrentTerm())
-		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
-			g.elections.recordLeader(o.Raft.CurrentTerm(), time.Now())
-		}
-		return false // the filter is used only as a callback; false keeps Raft from sending the observation to a channel
-	}))
+	g.elections.observe(g.raft)
 	g.entries.SetLive(&g.space.follower)
 	return g, nil
 }

@@ -180,3 +180,15 @@ func (e *elections) lastHour(now time.Time) (n uint64) {
 	}
 	return n
 }
+
+// observe counts the elections that r sees from now on.
+func (e *elections) observe(r *raft.Raft) {
+	e.latest.Store(r.CurrentTerm())
+	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		e.recordTerm(o.Raft.CurrentTerm())
+		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
+			e.recordLeader(o.Raft.CurrentTerm(), time.Now())
+		}
+		return false // the filter is used only as a callback; false keeps Raft from sending the observation to a channel
+	}))
+}
