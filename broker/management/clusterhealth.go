@@ -65,6 +65,7 @@ func (s *groupAPI) assess(views []LocalView) *assessment {
 }
 
 func assess(names []string, h Health, plans []GroupPlan, empty map[uint64]bool, views []LocalView) *assessment {
+	h = withNewestVoters(h, views)
 	names = slices.Concat(names, h.MetadataNodes) // a starting node knows the meta group's voters before it has loaded the list of nodes
 	for i := range views {
 		names = append(names, views[i].Node)
@@ -122,15 +123,25 @@ func (v *LocalView) reaches(other *health.Node) bool {
 	return other.Contact != health.NoContact && slices.Contains(peers, other.Name)
 }
 
+// withNewestVoters takes the meta group's voters from the longest log if no node leads. This node may have missed a change of voters, and
+// nothing will tell it.
+func withNewestVoters(h Health, views []LocalView) Health {
+	longest, leaderless := h.Report.MetaIndex, !slices.ContainsFunc(views, knowsMetaLeader)
+	for i := range views {
+		if r := views[i].Report; leaderless && r != nil && r.MetaIndex > longest && len(r.MetaVoters) > 0 {
+			longest, h.MetadataNodes, h.MetadataReplaced = r.MetaIndex, r.MetaVoters, r.MetaReplaced
+			h.MetadataVoters = len(r.MetaVoters) + len(r.MetaReplaced)
+		}
+	}
+	return h
+}
+
 // metaFacts describes the voters of the meta group. A voter's lag is measured against the longest log that any node has reported.
 func metaFacts(h Health, views []LocalView) (g health.GroupFacts) {
-	longest, voters := uint64(0), h.MetadataVoters
+	var longest uint64
 	for i := range views {
-		if r := views[i].Report; r != nil && r.MetaIndex > longest {
-			longest = r.MetaIndex
-			if !slices.ContainsFunc(views, knowsMetaLeader) { // this node may have missed new voters, and nothing will tell it
-				voters = max(h.MetadataVoters, r.MetaVoters)
-			}
+		if r := views[i].Report; r != nil {
+			longest = max(longest, r.MetaIndex)
 		}
 	}
 	for _, name := range h.MetadataNodes {
@@ -144,7 +155,7 @@ func metaFacts(h Health, views []LocalView) (g health.GroupFacts) {
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
-	for i := range voters - len(h.MetadataNodes) {
+	for i := range h.MetadataVoters - len(h.MetadataNodes) {
 		name := "(unknown)"
 		if i < len(h.MetadataReplaced) {
 			name = h.MetadataReplaced[i]

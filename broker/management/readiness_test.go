@@ -138,15 +138,23 @@ func TestAnOlderNodeIsUnknownAndItsReplicasCountUnlessItHasADiskAlarm(t *testing
 	}
 }
 
-// Node n1 was down while the meta group grew to five voters, of which only n1 and n2 are left.
+// Node n1 was down while the meta group's voters changed. Only n1 and n2 are left.
 func TestALeaderlessNodeCountsTheVotersOfTheLongestLog(t *testing.T) {
-	for leaderless, want := range map[bool]int{true: 5, false: 3} {
-		views := []LocalView{
-			{Node: "n1", Report: &health.Report{MetaIndex: 10, MetaVoters: 3, NoMetaLeader: true}},
-			{Node: "n2", Report: &health.Report{MetaIndex: 50, MetaVoters: 5, NoMetaLeader: leaderless}},
-		}
-		if g := metaFacts(Health{MetadataNodes: []string{"n1", "n2", "n3"}, MetadataVoters: 3}, views); len(g.Replicas) != want {
-			t.Errorf("without a leader: %t; got %d voters, want %d", leaderless, len(g.Replicas), want)
+	stale := []string{"n1", "n2", "n3"}
+	for _, current := range [][]string{{"n1", "n2", "n3", "n4", "n5"}, {"n2", "n3", "n4"}} {
+		for leaderless, want := range map[bool][]string{true: current, false: stale} {
+			own := health.Report{MetaIndex: 10, MetaVoters: stale, NoMetaLeader: true}
+			views := []LocalView{
+				{Node: "n1", Report: &own},
+				{Node: "n2", Report: &health.Report{MetaIndex: 50, MetaVoters: current, NoMetaLeader: leaderless}},
+			}
+			var got []string
+			for _, r := range assessGroup(Health{MetadataNodes: stale, MetadataVoters: 3, Report: own}, GroupPlan{}, views).Meta.Replicas {
+				got = append(got, r.Node)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("without a leader: %t; got the voters %v, want %v", leaderless, got, want)
+			}
 		}
 	}
 }

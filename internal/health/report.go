@@ -17,7 +17,9 @@ type Report struct {
 	NoMetaLeader bool   `json:"no_meta_leader,omitempty"`
 	LeaseFailing bool   `json:"lease_failing,omitempty"` // the node cannot renew its metadata lease
 	MetaIndex    uint64 `json:"meta_index,omitempty"`    // the last index of the node's meta group log
-	MetaVoters   int    `json:"meta_voters,omitempty"`   // the number of voters at that index
+	// MetaVoters names the voters at that index, except for those in MetaReplaced, whose data directory was replaced or forgotten.
+	MetaVoters   []string `json:"meta_voter_names,omitempty"`
+	MetaReplaced []string `json:"meta_replaced,omitempty"`
 	// CannotConfirm means that LeaseFailing lasts although another node leads the meta group. It therefore never applies to all nodes.
 	CannotConfirm bool `json:"cannot_confirm,omitempty"`
 

@@ -139,8 +139,9 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
 		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(), CertificatesChecked: true, CannotConfirm: s.LeaderUnusable,
-		OpenFileLimit: c.cfg.OpenFileLimit, Paused: c.cfg.Paused(), ReopenError: c.cfg.Endpoints.ReopenError(), MetaVoters: len(s.Voters),
+		OpenFileLimit: c.cfg.OpenFileLimit, Paused: c.cfg.Paused(), ReopenError: c.cfg.Endpoints.ReopenError(),
 	}
+	r.MetaVoters, r.MetaReplaced = c.voters(s)
 	r.Certificates, _ = c.cfg.Certificates.problems()
 	files := c.cfg.Host.SegmentUsage()
 	r.SetAsideFiles, r.SetAsideBytes = files.SetAside, files.SetAsideBytes
@@ -156,6 +157,24 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		}
 	}
 	return r
+}
+
+func (c *Checker) voters(s *meta.Status) (names, replaced []string) {
+	running := map[string]string{} // server IDs by name
+	for _, m := range c.cfg.View.Members() {
+		if m.Alive {
+			running[m.Name] = m.ID
+		}
+	}
+	for _, id := range s.Voters {
+		// Without a majority, the meta group cannot record that a node has returned with another data directory.
+		if name := security.NodeName(id); c.cfg.Meta.Replaced(id) || cmp.Or(running[name], id) != id {
+			replaced = append(replaced, name)
+		} else {
+			names = append(names, name)
+		}
+	}
+	return names, replaced
 }
 
 func (c *Checker) objectStore() *model.ObjectStore {
@@ -212,26 +231,12 @@ func (c *Checker) Health() management.Health {
 		InService:    r.InService(), MetadataReady: r.Waiting == "", Report: r, Pair: c.cfg.Pair(),
 		MostConnections: c.cfg.MaxConnections, Listeners: c.cfg.Endpoints.Listeners(),
 		Members: len(c.cfg.View.Names()), Target: c.cfg.Expect, FirstStart: c.cfg.View.Self().Epoch <= 1,
-	}
-	members, running := c.cfg.View.Members(), map[string]string{} // server IDs by name
-	for _, m := range members {
-		if m.Alive {
-			running[m.Name] = m.ID
-		}
-	}
-	for _, id := range s.Voters {
-		h.MetadataVoters++
-		// Without a majority, the meta group cannot record that a node has returned with another data directory.
-		if c.cfg.Meta.Replaced(id) || cmp.Or(running[security.NodeName(id)], id) != id {
-			h.MetadataReplaced = append(h.MetadataReplaced, security.NodeName(id))
-		} else {
-			h.MetadataNodes = append(h.MetadataNodes, security.NodeName(id))
-		}
+		MetadataVoters: len(s.Voters), MetadataNodes: r.MetaVoters, MetadataReplaced: r.MetaReplaced,
 	}
 	if l := c.cfg.Clients.Broker.Load(); l != nil {
 		h.Connections, h.MostConnections = l.Open(), l.MaxOpen()
 	}
-	for _, m := range members {
+	for _, m := range c.cfg.View.Members() {
 		if m.Alive {
 			h.Online++
 		}
