@@ -120,3 +120,29 @@ func TestNoPrimaryAdviceKeepsWhatTheForgottenPrimaryConfirmed(t *testing.T) {
 		})
 	}
 }
+
+// West is fenced before its follower can notice that its queues have thawed.
+func TestFailbackSavesAForgottenPrimaryThatIsFencedAsAStandby(t *testing.T) {
+	for name, promote := range map[string]func(pairTest){"switchover": pairTest.switchToWest, "forced": pairTest.promote} {
+		t.Run(name, func(t *testing.T) {
+			withSingleNodes(t, func(p pairTest) {
+				p.east.client().fillQueue("orders", nil, "1")
+				p.follow()
+				early := p.west.copyAllDisks()
+				promote(p)
+				time.Sleep(5 * time.Second)
+				heal := p.cutLink()
+				p.west.client().fillQueue("orders", nil, "2")
+				p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
+				p.west.Machines[0].Stop()
+				heal()
+				p.west.revertMeta(p.T, early)
+				p.check(p.west.site.AwaitRole(p.Context(), "fenced"))
+				p.requestFailback(p.west, standby.FailbackRequest{AcceptDuplicates: true})
+				if got := storedIDs(p.contents(p.east, "")["orders"]); !strings.Contains(got, "1") || !strings.Contains(got, "2") {
+					p.Errorf("the queue holds %q", got)
+				}
+			})
+		})
+	}
+}
