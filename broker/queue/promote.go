@@ -39,6 +39,9 @@ func (s *State) promote(damaged bool) {
 			if q.schedule != nil {
 				q.promoted.scheduled = q.schedule.last
 			}
+			if s.level >= level.Seventh { // their connections have ended, so a fail-back may raise their publishing IDs
+				q.streamOrEmpty().publishers.Undeclare()
+			}
 			if damaged {
 				s.voidPromoted(q)
 			}

@@ -144,8 +144,13 @@ func TestFailbackBringsThePublishingIDs(t *testing.T) {
 		publish(p.east, "idle", 1)
 		publish(p.east, "moved", 1)
 		p.follow()
+		p.switchToWest()
+		publish(p.west, "returned", 1)
+		p.expectStatus(p.east, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{}, http.StatusOK)
+		p.check(p.west.site.AwaitRole(p.Context(), "standby"))
+		p.catchUp()
 		heal := p.cutLink()
-		for _, reference := range []string{"idle", "moved", "new"} {
+		for _, reference := range []string{"idle", "moved", "new", "returned"} {
 			publish(p.east, reference, 2, 3)
 		}
 		p.promote()
@@ -153,7 +158,7 @@ func TestFailbackBringsThePublishingIDs(t *testing.T) {
 		p.failBack(heal)
 		s := openStreamSession(p.T, p.west.Cluster, p.west.Machines[0])
 		defer s.Close()
-		for reference, want := range map[string]uint64{"idle": 3, "moved": 1, "new": 3} {
+		for reference, want := range map[string]uint64{"idle": 3, "moved": 1, "new": 3, "returned": 3} {
 			if got := s.do(sc.QueryPublisherSequence, reference, "events").Uint64(); got != want {
 				p.Errorf("%s has the publishing ID %d, want %d", reference, got, want)
 			}

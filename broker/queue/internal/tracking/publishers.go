@@ -49,6 +49,13 @@ func (p *Publishers) Accepts(v NamedValue, appending bool) bool {
 	return (!appending && !r.Stored) || (appending && p.Len() < MaxPublishers && (!r.Stored || r.Value < v.Value))
 }
 
+// Undeclare forgets all declarations.
+func (p *Publishers) Undeclare() {
+	for _, e := range p.byName {
+		e.Value.(*Publisher).Declaration = Declaration{}
+	}
+}
+
 // Use returns a publisher's record, or nil, and makes it the most recently used one.
 func (p *Publishers) Use(name []byte) *Publisher {
 	e := p.order.Back()
