@@ -187,13 +187,17 @@ func (ws *windows) addNewer(m moment, w *window, entries []byte) (older []byte) 
 
 func timeOfEntry(e []byte) int64 { return int64(binary.LittleEndian.Uint64(e[entryTime:])) }
 
-// sortByTime restores the order after addNewer, so that the oldest IDs are evicted first. It copies the windows, so it runs once per restore.
+// sortByTime restores the order after addNewer, so that the oldest IDs are evicted first. It copies such windows, so it runs once per restore.
 func (ws *windows) sortByTime(m moment) {
 	for i := 0; ws != nil && m.level >= level.Seventh && i < len(ws.list); i++ {
 		w := ws.list[i]
-		list := slices.Collect(slices.Chunk(slices.Concat(w.blocks...), entryBytes))[w.first-w.base:]
-		if byTime := func(a, b []byte) int { return cmp.Compare(timeOfEntry(a), timeOfEntry(b)) }; !slices.IsSortedFunc(list, byTime) {
-			slices.SortStableFunc(list, byTime)
+		sorted := true
+		for n := uint32(1); sorted && n < w.len(); n++ {
+			sorted = timeOfEntry(w.entry(w.first+n-1)) <= timeOfEntry(w.entry(w.first+n))
+		}
+		if !sorted {
+			list := slices.Collect(slices.Chunk(slices.Concat(w.blocks...), entryBytes))[w.first-w.base:]
+			slices.SortStableFunc(list, func(a, b []byte) int { return cmp.Compare(timeOfEntry(a), timeOfEntry(b)) })
 			ws.list[i] = &window{exchange: w.exchange, settings: w.settings}
 			ws.list[i].prepend(slices.Concat(list...))
 		}
