@@ -258,7 +258,8 @@ func previewRemoval(c *call, name string, discard bool) error {
 	case r.Obstacle != "":
 		return &failure{code: exitUnavailable, text: "the node cannot be removed now: " + r.Obstacle}
 	case !discard && (lost == nil || *lost > 0):
-		return &failure{code: exitUnavailable, text: "the removal would delete " + r.NonDurable.String(), remedy: nonDurableRemedy}
+		return remedy.With(&failure{code: exitUnavailable, text: "the removal would delete " + r.NonDurable.String(), remedy: nonDurableRemedy},
+			remedy.Run(remedy.Intended, "remove_node --delete-non-durable -- %s", name))
 	}
 	if r.Remaining < 3 {
 		c.out.warn(fmt.Sprintf("with %d node(s), the cluster would not tolerate a failure. That takes three nodes.", r.Remaining))

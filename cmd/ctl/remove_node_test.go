@@ -52,6 +52,8 @@ func TestNodeRemovalCommands(t *testing.T) {
 		{"dry run", "remove_node n2 --dry-run", []string{`{"node":"n2","state":"member","replicas":4,"remaining_nodes":3,"non_durable":{"messages":0}}`}, 0,
 			[]string{"Would move 4 replica(s) off node n2 and remove it, leaving 3 node(s)"}},
 		{"refused dry run", "remove_node n2 --dry-run", []string{`{"node":"n2","state":"member","obstacle":"start n3"}`}, exitUnavailable, []string{"start n3"}},
+		{"dry run with non-durable messages", "remove_node n2 --dry-run --formatter json", []string{`{"node":"n2","state":"member","non_durable":{"messages":2}}`},
+			exitUnavailable, []string{`{"args":["remove_node","--delete-non-durable","n2"],"if":"intended"}`}},
 		{"cancel", "remove_node n2 --cancel", []string{moving}, 0, []string{"Canceling the removal of node n2"}},
 		{"nothing to cancel", "remove_node n2 --cancel", []string{`{"node":"n2","state":"member"}`}, 0, []string{"Node n2 is not being removed"}},
 		{"too late to cancel", "remove_node n2 --cancel", []string{behind, `404 {"reason":"Not Found"}`}, exitUnavailable, []string{"n2 has already been removed"}},

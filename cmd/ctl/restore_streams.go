@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
 	"github.com/warrenmq/warren/internal/objectstore/s3"
+	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // streamBucket reads the streams in a bucket. It is made by openStreamBucket.
@@ -87,6 +88,8 @@ type streamOutcome struct {
 	Earlier  bool   `json:"already_complete,omitempty"` // an earlier run has restored it
 	Error    string `json:"error,omitempty"`
 
+	Commands []remedy.Command `json:"commands,omitempty"` // those that Error advises
+
 	code int // the exit code, if the stream is not complete
 }
 
@@ -135,6 +138,9 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 		progress.show(fmt.Sprintf("verifying %q", e.Name), done)
 	})
 	if o.Report = report; err != nil {
+		if errors.Is(err, manifest.ErrUnreadable) {
+			o.advise(e, "--skip-unreadable")
+		}
 		return err
 	} else if report.Messages == 0 {
 		return errors.New("it has no intact message")
@@ -156,6 +162,7 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 		if loss := streamplan.Loss(e.Settings, target, &report, time.Now()); loss != "" && acceptLoss {
 			opts.Warn(fmt.Sprintf("stream %q in virtual host %q: %s", e.Name, e.VHost, loss))
 		} else if loss != "" {
+			o.advise(e, "--accept-loss")
 			return errors.New(loss + "; raise the limit, or pass --accept-loss")
 		}
 		return nil
@@ -174,6 +181,12 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 	o.Restored, o.Earlier = true, result.Skipped > 0
 	existing.AddVHost(e.VHost)
 	return nil
+}
+
+func (o *streamOutcome) advise(e manifest.Entry, flag string) {
+	c := remedy.Run(remedy.Intended, "restore_streams URL --cluster-id %s --vhost %s --stream %s", e.Cluster, e.VHost, e.Name)
+	c.Args = append(c.Args, flag)
+	o.Commands = []remedy.Command{c}
 }
 
 func (o *streamOutcome) finish(c *call, err error) {

@@ -87,6 +87,7 @@ func TestRestoreStreamsNeedsOnlyTheBucket(t *testing.T) {
 	copy(flipped, "archived")
 	store.SetContent(first, flipped)
 	expect(exitUnavailable, "pass --skip-unreadable", "--dry-run")
+	expect(exitUnavailable, `"--vhost","/","--stream","s","--skip-unreadable"],"if":"intended"`, "--dry-run", "--formatter", "json")
 	expect(exitData, "are unreadable in "+first, "--dry-run", "--skip-unreadable")
 	store.SetContent(first, intact)
 	manifestKey := store.Keys()[slices.IndexFunc(store.Keys(), func(key string) bool { return strings.Contains(key, "/manifests/") })]
@@ -118,6 +119,7 @@ func TestRestoreStreamsNeedsOnlyTheBucket(t *testing.T) {
 	target.do(t, "declare_queue", "s", "--arguments", `{"x-queue-type": "stream"}`)
 	target.do(t, "set_policy", "tiered", "^s$", `{"max-age": "20m"}`)
 	expect(exitUnavailable, "max-age of 20m0s in this cluster is stricter", "--cluster-id", lostID)
+	expect(exitUnavailable, lostID+`","--vhost","/","--stream","s","--accept-loss"],"if":"intended"`, "--cluster-id", lostID, "--formatter", "json")
 	expect(0, "would remove restored messages", "--cluster-id", lostID, "--accept-loss", "--dry-run")
 	target.do(t, "set_policy", "tiered", "^s$", `{"max-age": "30m"}`)
 	expect(0, `Restored stream "s"`, "--cluster-id", lostID)
