@@ -27,6 +27,8 @@ var harmless = map[string]string{
 	"queue_growing": "the campaign leaves most messages in their queues",
 
 	"unlisted_replica": "it records for a day that a forced recovery has used a replica whose move the meta group had not yet heard of",
+
+	"replica_of_removed_group": "it records for a day that a node has kept a replica, which the check of the messages covers",
 }
 
 type finding struct {

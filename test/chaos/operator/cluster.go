@@ -174,7 +174,7 @@ func (c *cluster) observe(ctx context.Context) error {
 	for _, n := range c.members() {
 		if slices.Contains(memberNames(views[leader]), n.Name()) {
 			n.listed = true
-		} else if n.listed && !n.empty || n.lost {
+		} else if n.listed && (!n.empty || !n.Running()) || n.lost { // a removed node may end before it has served
 			if err := c.retire(n); err != nil {
 				return err
 			}
