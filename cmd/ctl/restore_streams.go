@@ -139,7 +139,7 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 	})
 	if o.Report = report; err != nil {
 		if errors.Is(err, manifest.ErrUnreadable) {
-			o.advise(e, "--skip-unreadable")
+			o.advise(c, e, "skip-unreadable")
 		}
 		return err
 	} else if report.Messages == 0 {
@@ -162,7 +162,7 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 		if loss := streamplan.Loss(e.Settings, target, &report, time.Now()); loss != "" && acceptLoss {
 			opts.Warn(fmt.Sprintf("stream %q in virtual host %q: %s", e.Name, e.VHost, loss))
 		} else if loss != "" {
-			o.advise(e, "--accept-loss")
+			o.advise(c, e, "accept-loss")
 			return errors.New(loss + "; raise the limit, or pass --accept-loss")
 		}
 		return nil
@@ -183,10 +183,15 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 	return nil
 }
 
-func (o *streamOutcome) advise(e manifest.Entry, flag string) {
-	c := remedy.Run(remedy.Intended, "restore_streams URL --cluster-id %s --vhost %s --stream %s", e.Cluster, e.VHost, e.Name)
-	c.Args = append(c.Args, flag)
-	o.Commands = []remedy.Command{c}
+// advise names the command that restores this stream with one more flag.
+func (o *streamOutcome) advise(c *call, e manifest.Entry, added string) {
+	command := remedy.Run(remedy.Intended, "restore_streams URL --cluster-id %s --vhost %s --stream %s", e.Cluster, e.VHost, e.Name)
+	for _, flag := range []string{"accept-loss", "skip-unreadable"} {
+		if flag == added || c.changed(flag) {
+			command.Args = append(command.Args, "--"+flag)
+		}
+	}
+	o.Commands = []remedy.Command{command}
 }
 
 func (o *streamOutcome) finish(c *call, err error) {

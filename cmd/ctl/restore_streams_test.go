@@ -87,7 +87,7 @@ func TestRestoreStreamsNeedsOnlyTheBucket(t *testing.T) {
 	copy(flipped, "archived")
 	store.SetContent(first, flipped)
 	expect(exitUnavailable, "pass --skip-unreadable", "--dry-run")
-	expect(exitUnavailable, `"--vhost","/","--stream","s","--skip-unreadable"],"if":"intended"`, "--dry-run", "--formatter", "json")
+	expect(exitUnavailable, `"--vhost","/","--stream","s","--accept-loss","--skip-unreadable"],"if":"intended"`, "--dry-run", "--accept-loss", "--formatter", "json")
 	expect(exitData, "are unreadable in "+first, "--dry-run", "--skip-unreadable")
 	store.SetContent(first, intact)
 	manifestKey := store.Keys()[slices.IndexFunc(store.Keys(), func(key string) bool { return strings.Contains(key, "/manifests/") })]

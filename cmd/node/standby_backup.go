@@ -54,17 +54,11 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 		if err != nil {
 			return nil, time.Time{}, err
 		}
-		groups = slices.Compact(slices.Sorted(slices.Values(groups)))
-		if copied.CheckOnlyCopies(ctx, leaders.Status, groups); copied.NothingToSave {
+		if copied.NothingToSave {
 			queues, groups = nil, nil
 		}
-		err = copied.AwaitFrozen(ctx, leaders.Status, groups)
-		if thawed, is := errors.AsType[unreplicated.ThawedError](err); is {
-			if _, err = standby.Update(ctx, store, thawed.Overtake); err == nil {
-				return b.unreplicatedCapture(caller, leaders)(ctx, queues)
-			}
-		}
-		if err != nil {
+		groups = slices.Compact(slices.Sorted(slices.Values(groups)))
+		if err := copied.AwaitFrozen(ctx, leaders.Status, groups); err != nil {
 			return nil, time.Time{}, err
 		}
 		epochs := b.recoveryEpochs()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/standby"
-	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -22,19 +21,6 @@ const (
 // StatusFunc is round.Groups.Status.
 type StatusFunc func(ctx context.Context, group, since uint64) (round.GroupStatus, error)
 
-// ThawedError is the epoch of a queue group that ignores the fencing, because the meta group has gone back to before that epoch.
-type ThawedError uint64
-
-func (e ThawedError) Error() string {
-	return fmt.Sprintf("a queue group has thawed in epoch %d", uint64(e))
-}
-
-// Overtake moves a fenced cluster to an epoch in which the group freezes.
-func (e ThawedError) Overtake(s *pair.State) error {
-	s.Epoch = max(s.Epoch, uint64(e)+1)
-	return s.CheckFenced()
-}
-
 // AwaitFrozen returns when the given queue groups have frozen. Until then, two backups with the same ID could differ, and a resumed
 // restore would skip the wrong messages.
 func (c *Copied) AwaitFrozen(ctx context.Context, status StatusFunc, groups []uint64) error {
@@ -45,8 +31,6 @@ func (c *Copied) AwaitFrozen(ctx context.Context, status StatusFunc, groups []ui
 			s, err := status(ctx, group, math.MaxUint64) // no queue has changed after that index
 			if err == nil && s.Frozen && s.Epoch >= c.Fenced.Epoch {
 				break
-			} else if err == nil && s.Epoch >= c.Fenced.Epoch {
-				return ThawedError(s.Epoch)
 			}
 			if (err == nil || time.Since(began) < reachTimeout) && wait.Sleep(ctx, freezePoll) {
 				continue

@@ -8,7 +8,6 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -57,15 +56,6 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 		return false, nil
 	}
 	return err == nil && lostRetained.Load() == c.LostRetained, err
-}
-
-// CheckOnlyCopies withdraws NothingToSave unless the given groups prove that they have not served clients since the last copy. The meta group
-// cannot prove that, because it may have gone back to before a promotion. A thaw clears a group's record of the primary's history.
-func (c *Copied) CheckOnlyCopies(ctx context.Context, status StatusFunc, groups []uint64) {
-	for i := 0; c.NothingToSave && i < len(groups); i++ {
-		s, err := status(ctx, groups[i], math.MaxUint64) // AwaitFrozen reports an error that lasts
-		c.NothingToSave = err == nil && s.Frozen && (s.History != "" || s.Bytes == 0 || s.Level < level.Seventh)
-	}
 }
 
 // Inspect takes the first two steps of a round, which sends nothing.
