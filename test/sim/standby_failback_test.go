@@ -178,18 +178,7 @@ func TestAStandbyThatNeverServedFailsBackWithNothing(t *testing.T) {
 // The standby completes the switchover and serves a client, but the old primary does not learn of that and is reopened by force.
 func TestFailbackAfterASwitchoverThatThePrimaryMissedRepeatsNothing(t *testing.T) {
 	withStandby(t, func(p pairTest, _ *Script) {
-		ended := make(chan error, 1)
-		go func() {
-			ended <- p.west.site.JSON(p.Context(), 0, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{}, nil)
-		}()
-		for p.status(p.west).Role != "primary" {
-			time.Sleep(5 * time.Millisecond)
-		}
-		heal := p.cutLink()
-		p.check(<-ended)
-		if status := p.status(p.east); status.Role != "fenced" {
-			p.Fatalf("the link was cut too late: east has the role %s", status.Role)
-		}
+		heal := p.switchUnnoticed()
 		p.west.client().fillQueue("orders", nil, "4")
 		p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
 		heal()

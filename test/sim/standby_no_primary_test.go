@@ -121,18 +121,48 @@ func TestNoPrimaryAdviceKeepsWhatTheForgottenPrimaryConfirmed(t *testing.T) {
 	}
 }
 
+// switchUnnoticed makes west the primary, and cuts the link before east learns of that.
+func (p pairTest) switchUnnoticed() (heal func()) {
+	ended := make(chan error, 1)
+	go func() {
+		ended <- p.west.site.JSON(p.Context(), 0, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{}, nil)
+	}()
+	for p.status(p.west).Role != "primary" {
+		time.Sleep(5 * time.Millisecond)
+	}
+	heal = p.cutLink()
+	p.check(<-ended)
+	if status := p.status(p.east); status.Role != "fenced" {
+		p.Fatalf("the link was cut too late: east has the role %s", status.Role)
+	}
+	return heal
+}
+
 // West is fenced before its follower can notice that its queues have thawed.
 func TestFailbackSavesAForgottenPrimaryThatIsFencedAsAStandby(t *testing.T) {
-	for name, promote := range map[string]func(pairTest){"switchover": pairTest.switchToWest, "forced": pairTest.promote} {
+	noticed := func(promote func(pairTest)) func(pairTest) func() {
+		return func(p pairTest) func() {
+			promote(p)
+			time.Sleep(5 * time.Second)
+			return p.cutLink()
+		}
+	}
+	for name, promote := range map[string]func(pairTest) (heal func()){
+		"switchover": noticed(pairTest.switchToWest), "forced": noticed(pairTest.promote), "unnoticed switchover": pairTest.switchUnnoticed,
+	} {
 		t.Run(name, func(t *testing.T) {
 			withSingleNodes(t, func(p pairTest) {
 				p.east.client().fillQueue("orders", nil, "1")
 				p.follow()
 				early := p.west.copyAllDisks()
-				promote(p)
-				time.Sleep(5 * time.Second)
-				heal := p.cutLink()
+				for range 3 { // each start raises the epoch of the queue groups
+					p.west.Machines[0].Stop()
+					p.check(p.awaitWhole())
+					p.catchUp()
+				}
+				heal := promote(p)
 				p.west.client().fillQueue("orders", nil, "2")
+				p.west.client().fillQueue("later", nil, "3")
 				p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
 				p.west.Machines[0].Stop()
 				heal()
@@ -141,6 +171,11 @@ func TestFailbackSavesAForgottenPrimaryThatIsFencedAsAStandby(t *testing.T) {
 				p.requestFailback(p.west, standby.FailbackRequest{AcceptDuplicates: true})
 				if got := storedIDs(p.contents(p.east, "")["orders"]); !strings.Contains(got, "1") || !strings.Contains(got, "2") {
 					p.Errorf("the queue holds %q", got)
+				}
+				p.catchUp()
+				time.Sleep(6 * time.Minute) // longer than the interval of the reconciler's full pass
+				if report := p.expectStatus(p.west, http.MethodGet, "/api/warren/stuck", nil, http.StatusOK); !strings.Contains(report, "Queue 'later'") {
+					p.Errorf("doctor does not report the orphan: %s", report)
 				}
 			})
 		})

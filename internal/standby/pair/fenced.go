@@ -72,6 +72,16 @@ func (s *State) HasFenced(id string, generation uint64) bool {
 	return (id == s.ID && generation == s.Generation && !peerFollows) || (id == s.Forgotten.ID && generation == s.Forgotten.Generation)
 }
 
+// ReopenedInSwitchover reports whether this cluster has fenced its peer, as in HasFenced, by reopening during a switchover. Otherwise a peer
+// that takes itself for a standby has forgotten its own promotion.
+func (s *State) ReopenedInSwitchover(id string, generation uint64) bool {
+	p := s.Forgotten.Promotion
+	if id == s.ID {
+		p = s.Promotion
+	}
+	return s.HasFenced(id, generation) && !p.FromStandby && !p.RecoveryPoint.IsZero()
+}
+
 // ForceIncomplete is like ForcePromotion, but also promotes a standby without a recovery point, with whatever it has copied.
 func (s *State) ForceIncomplete(now time.Time) error {
 	if s.Role != Standby || s.Progress.Copied() {

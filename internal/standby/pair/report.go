@@ -3,6 +3,8 @@ package pair
 import (
 	"errors"
 	"time"
+
+	"github.com/warrenmq/warren/internal/lineage"
 )
 
 // ErrNoSuchPair means that a report comes from a cluster that is not this cluster's peer.
@@ -76,18 +78,20 @@ func (s *State) supersede(r Report, now time.Time) {
 		r.Role == Primary && !r.Forced && r.Generation == s.Generation+1 && r.Attempt == s.Switchover.Attempt
 	// The shift is taken again, because the last report of the standby may have been a late one about an earlier copy.
 	s.Generation, s.Shift = r.Generation, -r.Shift
+	forgotAttempt := s.Switchover.Attempt < r.Attempt
 	s.Switchover = Switchover{Attempt: max(s.Switchover.Attempt, r.Attempt)}
 	if switchedOver {
 		s.Role, s.Promotion = Standby, Promotion{}
 		s.Progress = Progress{Since: now, Reported: now, Point: s.ClosedAt, RecoveryEpochs: s.Progress.RecoveryEpochs}
 		return
 	}
-	// A stopped standby can have messages that its primary has lost. One that has forgotten its own promotion can have served clients.
-	if s.Role == Standby && !s.Progress.NeedsOperator() && !s.ownsGeneration() {
+	// A stopped standby can have messages that its primary has lost. One that has forgotten its own promotion or switchover can have
+	// served clients.
+	if s.Role == Standby && !s.Progress.NeedsOperator() && !s.ownsGeneration() && !forgotAttempt {
 		s.Promotion = copyOnly()
 	}
 	if !s.Frozen || s.Role == Standby { // a standby's follower must write no more
-		s.Epoch++
+		s.Epoch = max(s.Epoch+1, lineage.Floor(now.UnixNano())) // the queue groups are ahead if the meta group has gone back in time
 	}
 	if !s.Closed {
 		s.ClosedAt = now

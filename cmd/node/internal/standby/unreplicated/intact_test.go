@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
@@ -58,6 +59,8 @@ func TestAStandbyHasNothingToSaveOnlyIfItsPrimaryHasLostNothing(t *testing.T) {
 		"lost messages":            func(w *world) { w.status.LostQueues = 1 },
 		"lost retained messages":   func(w *world) { w.status.LostRetained = 1 },
 		"a primary below level 6":  func(w *world) { w.fenced.Progress.History = nil },
+		"a promoted standby":       func(w *world) { w.primary.Promotion.FromStandby = true },
+		"a fenced, promoted one":   func(w *world) { w.primary.Promotion.RecoveryPoint = time.Time{} },
 		"a primary of another one": func(w *world) { w.primary.ID = "other" },
 	} {
 		w := newReopenedWorld()

@@ -140,7 +140,7 @@ func (s Server) serveStandby(ctx context.Context, r request, response standby.Re
 		return err
 	}
 	h := header{RecoveryPoint: time.Time{}.UnixMilli()}
-	if p.HasFenced(r.Pair, r.Generation) {
+	if p.ReopenedInSwitchover(r.Pair, r.Generation) {
 		if ok, err := s.isIntact(ctx, r.Copy); err != nil {
 			return err
 		} else if ok {
