@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/remedy"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 const (
@@ -49,7 +50,9 @@ func (k *campaign) diagnose(ctx context.Context, n *node) []finding {
 	if err := json.Unmarshal([]byte(r.out), &report); err != nil {
 		return []finding{{Kind: "no_report", Summary: r.text()}}
 	}
-	found := slices.DeleteFunc(report.Findings, func(f finding) bool { return harmless[f.Kind]+harmless[f.Cause] != "" })
+	found := slices.DeleteFunc(report.Findings, func(f finding) bool {
+		return harmless[f.Kind]+harmless[f.Cause] != "" || (f.Kind == "promotion_leftovers" && n.keepsOnlyStreams(ctx))
+	})
 	for i, f := range found {
 		var status struct{ Commands []remedy.Command }
 		if strings.Contains(f.Remedy, "Run warrenctl standby_status") && json.Unmarshal([]byte(n.ctl(ctx, "standby_status", "--formatter", "json").out), &status) == nil {
@@ -60,6 +63,14 @@ func (k *campaign) diagnose(ctx context.Context, n *node) []finding {
 		return []finding{{Kind: "unknown", Summary: strings.Join(report.Unknown, " ")}}
 	}
 	return found
+}
+
+// keepsOnlyStreams reports whether all leftovers of a promotion are replaced streams. Those wait for a consumer, because no command can
+// move their messages, and the campaign leaves them there for its check.
+func (n *node) keepsOnlyStreams(ctx context.Context) bool {
+	var status standby.Status
+	return n.get(ctx, "/api/standby", &status) == nil &&
+		!slices.ContainsFunc(status.Leftovers, func(text string) bool { return !strings.Contains(text, "a stream's messages cannot move") })
 }
 
 // holds reports whether the condition of a command holds, for a finding of the given age.
