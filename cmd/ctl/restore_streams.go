@@ -18,7 +18,6 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
 	"github.com/warrenmq/warren/internal/objectstore/s3"
-	"github.com/warrenmq/warren/internal/remedy"
 )
 
 // streamBucket reads the streams in a bucket. It is made by openStreamBucket.
@@ -78,18 +77,8 @@ func (o *storeOptions) openStreams(c *call, url string, skipUnreadable bool) (st
 	return openStreamBucket(store, skipUnreadable)
 }
 
-// streamOutcome describes what happened to one stream.
 type streamOutcome struct {
-	VHost    string `json:"vhost"`
-	Name     string `json:"name"`
-	Manifest string `json:"manifest"`
-	manifest.Report
-	Restored bool   `json:"restored"`                   // or would be, in a dry run
-	Earlier  bool   `json:"already_complete,omitempty"` // an earlier run has restored it
-	Error    string `json:"error,omitempty"`
-
-	Commands []remedy.Command `json:"commands,omitempty"` // those that Error advises
-
+	streamplan.Outcome
 	code int // the exit code, if the stream is not complete
 }
 
@@ -118,7 +107,7 @@ func restoreStreams(c *call, bucket streamBucket, selection streamplan.Selection
 	}
 	var outcomes []streamOutcome
 	for _, e := range entries {
-		o := streamOutcome{VHost: e.VHost, Name: e.Name, Manifest: e.Key()}
+		o := streamOutcome{Outcome: streamplan.Outcome{VHost: e.VHost, Name: e.Name, Manifest: e.Key()}}
 		if err = e.Err; err == nil {
 			err = o.restore(c, bucket, e, &existing, acceptLoss)
 		}
@@ -139,7 +128,7 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 	})
 	if o.Report = report; err != nil {
 		if errors.Is(err, manifest.ErrUnreadable) {
-			o.advise(c, e, "skip-unreadable")
+			o.Advise(e.Cluster, acceptLoss, true)
 		}
 		return err
 	} else if report.Messages == 0 {
@@ -162,7 +151,7 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 		if loss := streamplan.Loss(e.Settings, target, &report, time.Now()); loss != "" && acceptLoss {
 			opts.Warn(fmt.Sprintf("stream %q in virtual host %q: %s", e.Name, e.VHost, loss))
 		} else if loss != "" {
-			o.advise(c, e, "accept-loss")
+			o.Advise(e.Cluster, true, c.changed("skip-unreadable"))
 			return errors.New(loss + "; raise the limit, or pass --accept-loss")
 		}
 		return nil
@@ -181,17 +170,6 @@ func (o *streamOutcome) restore(c *call, bucket streamBucket, e manifest.Entry, 
 	o.Restored, o.Earlier = true, result.Skipped > 0
 	existing.AddVHost(e.VHost)
 	return nil
-}
-
-// advise names the command that restores this stream with one more flag.
-func (o *streamOutcome) advise(c *call, e manifest.Entry, added string) {
-	command := remedy.Run(remedy.Intended, "restore_streams URL --cluster-id %s --vhost %s --stream %s", e.Cluster, e.VHost, e.Name)
-	for _, flag := range []string{"accept-loss", "skip-unreadable"} {
-		if flag == added || c.changed(flag) {
-			command.Args = append(command.Args, "--"+flag)
-		}
-	}
-	o.Commands = []remedy.Command{command}
 }
 
 func (o *streamOutcome) finish(c *call, err error) {
@@ -217,25 +195,7 @@ func (o *streamOutcome) finish(c *call, err error) {
 }
 
 func (o *streamOutcome) text(dryRun bool) string {
-	name := fmt.Sprintf("stream %q in virtual host %q", o.Name, o.VHost)
-	if o.Name == "" {
-		name = "the stream of " + o.Manifest
-	}
-	verb := "Restored"
-	if o.Earlier {
-		verb = "An earlier run restored"
-	} else if dryRun {
-		verb = "Would restore"
-	}
-	text := fmt.Sprintf("%s %s: %d message(s) (%d bytes) from %d object(s), at offsets %d-%d.",
-		verb, name, o.Messages, o.BodyBytes, o.Objects, o.FirstOffset, o.LastOffset)
-	if !o.Restored {
-		text = fmt.Sprintf("Cannot restore %s: %s.", name, o.Error)
-	}
-	details := append(texts(o.Gaps), texts(o.Jumps)...)
-	for _, key := range o.Superseded {
-		details = append(details, key+" is ignored, because a newer object has some of its offsets")
-	}
+	text, details := o.Describe(dryRun)
 	if len(details) > 0 {
 		text += bullets(details)
 	}

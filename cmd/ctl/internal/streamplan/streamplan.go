@@ -1,4 +1,4 @@
-// Package streamplan decides which streams of a bucket restore_streams restores, and which definitions they need.
+// Package streamplan decides which streams of a bucket restore_streams restores and which definitions they need, and describes the outcome.
 package streamplan
 
 import (
