@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -253,6 +254,44 @@ func TestRestartedNodesElectTheLongestLogUnlessItAbstains(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// onceErased is a log that has caught up after it was erased at the given index.
+type onceErased struct {
+	raft.LogStore
+	index uint64
+}
+
+func (l onceErased) CheckVote(_, index uint64) error {
+	if index < l.index {
+		return errors.New("the candidate is behind the erased log")
+	}
+	return nil
+}
+
+func TestRestartedNodesDeferToALongerLogThatWasOnceErased(t *testing.T) {
+	for range 10 {
+		bubble(t, func(t *testing.T) {
+			network := memconn.New()
+			var members []*member
+			for i, v := range voters {
+				n := startNode(t, network, v, 9)
+				for _, earlier := range members { // as gossip does
+					_, err := n.conns.Conn(earlier.id)
+					must(t, err)
+					_, err = earlier.conns.Conn(v)
+					must(t, err)
+				}
+				members = append(members, startMember(t, n, 1, voters, diskWith(t, []uint64{2, 2, 2}[:i+1]...)))
+			}
+			want := members[2]
+			synctest.Wait()
+			want.transport.Attach(want.raft, onceErased{want.store, 4})
+			if got := awaitElected(t, members...); got != want {
+				t.Errorf("%s was elected, want %s", got.id, want.id)
+			}
+		})
 	}
 }
 

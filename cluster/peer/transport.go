@@ -238,11 +238,12 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	if attached == nil {
 		return nil, status.Errorf(codes.Unavailable, "the replica of group %d is starting", t.group)
 	}
+	var errErased error
 	if log, ok := t.entries.(interface {
 		CheckVote(term, index uint64) error
 	}); ok {
 		if err := log.CheckVote(r.LastLogTerm, r.LastLogIndex); err != nil {
-			return nil, status.Error(codes.FailedPrecondition, err.Error())
+			errErased = status.Error(codes.FailedPrecondition, err.Error())
 		}
 	}
 	// Raft refuses a candidate that is not a voter in the local configuration. That may be stale, and the group would then stay without a
@@ -260,8 +261,13 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		if err != nil {
 			return nil, err
 		}
-		a := resp.(*raft.RequestPreVoteResponse)
-		return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
+		// Raft's refusal comes first, because only that makes a restarted candidate defer to this replica's log; see objection.
+		if a := resp.(*raft.RequestPreVoteResponse); !a.Granted || errErased == nil {
+			return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
+		}
+	}
+	if errErased != nil {
+		return nil, errErased
 	}
 	if r.LeadershipTransfer { // Raft will forget its leader, so protect that leader's lease; repeat afterward, as callRaft may be slow
 		t.delayVotes()
