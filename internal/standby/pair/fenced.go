@@ -73,13 +73,9 @@ func (s *State) HasFenced(id string, generation uint64) bool {
 }
 
 // ReopenedInSwitchover reports whether this cluster has fenced its peer, as in HasFenced, by reopening during a switchover. Otherwise a peer
-// that takes itself for a standby has forgotten its own promotion.
+// that takes itself for a standby has forgotten its own promotion. A forgotten pair does not count, because its reports name no attempt.
 func (s *State) ReopenedInSwitchover(id string, generation uint64) bool {
-	p := s.Forgotten.Promotion
-	if id == s.ID {
-		p = s.Promotion
-	}
-	return s.HasFenced(id, generation) && !p.FromStandby && !p.RecoveryPoint.IsZero()
+	return id == s.ID && s.HasFenced(id, generation) && !s.Promotion.FromStandby && !s.Promotion.RecoveryPoint.IsZero()
 }
 
 // ForceIncomplete is like ForcePromotion, but also promotes a standby without a recovery point, with whatever it has copied.

@@ -61,6 +61,9 @@ func TestAStandbyHasNothingToSaveOnlyIfItsPrimaryHasLostNothing(t *testing.T) {
 		"a primary below level 6":  func(w *world) { w.fenced.Progress.History = nil },
 		"a promoted standby":       func(w *world) { w.primary.Promotion.FromStandby = true },
 		"a fenced, promoted one":   func(w *world) { w.primary.Promotion.RecoveryPoint = time.Time{} },
+		"a forgotten pair": func(w *world) {
+			w.primary.State = pair.State{Forgotten: pair.Forgotten{ID: "p", Generation: 2, Promotion: w.primary.Promotion}}
+		},
 		"a primary of another one": func(w *world) { w.primary.ID = "other" },
 	} {
 		w := newReopenedWorld()
