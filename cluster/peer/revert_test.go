@@ -228,22 +228,27 @@ func TestAnAbandonedHistoryCannotReplaceNewEntries(t *testing.T) {
 	})
 }
 
+// restartWithGrowingLogs starts the voters, each with one entry more than the one before.
+func restartWithGrowingLogs(t *testing.T) (members []*member) {
+	network := memconn.New()
+	for i, v := range voters {
+		n := startNode(t, network, v, 9)
+		for _, earlier := range members { // as gossip does
+			_, err := n.conns.Conn(earlier.id)
+			must(t, err)
+			_, err = earlier.conns.Conn(v)
+			must(t, err)
+		}
+		members = append(members, startMember(t, n, 1, voters, diskWith(t, []uint64{2, 2, 2}[:i+1]...)))
+	}
+	return members
+}
+
 func TestRestartedNodesElectTheLongestLogUnlessItAbstains(t *testing.T) {
 	for _, abstains := range []bool{false, true} {
 		for range 10 {
 			bubble(t, func(t *testing.T) {
-				network := memconn.New()
-				var members []*member
-				for i, v := range voters {
-					n := startNode(t, network, v, 9)
-					for _, earlier := range members { // as gossip does
-						_, err := n.conns.Conn(earlier.id)
-						must(t, err)
-						_, err = earlier.conns.Conn(v)
-						must(t, err)
-					}
-					members = append(members, startMember(t, n, 1, voters, diskWith(t, []uint64{2, 2, 2}[:i+1]...)))
-				}
+				members := restartWithGrowingLogs(t)
 				want := members[2]
 				if abstains {
 					want.transports.Abstain()
@@ -273,18 +278,7 @@ func (l onceErased) CheckVote(_, index uint64) error {
 func TestRestartedNodesDeferToALongerLogThatWasOnceErased(t *testing.T) {
 	for range 10 {
 		bubble(t, func(t *testing.T) {
-			network := memconn.New()
-			var members []*member
-			for i, v := range voters {
-				n := startNode(t, network, v, 9)
-				for _, earlier := range members { // as gossip does
-					_, err := n.conns.Conn(earlier.id)
-					must(t, err)
-					_, err = earlier.conns.Conn(v)
-					must(t, err)
-				}
-				members = append(members, startMember(t, n, 1, voters, diskWith(t, []uint64{2, 2, 2}[:i+1]...)))
-			}
+			members := restartWithGrowingLogs(t)
 			want := members[2]
 			synctest.Wait()
 			want.transport.Attach(want.raft, onceErased{want.store, 4})

@@ -69,7 +69,7 @@ func (k *campaign) diagnose(ctx context.Context, n *node) []finding {
 // move their messages, and the campaign leaves them there for its check.
 func (n *node) keepsOnlyStreams(ctx context.Context) bool {
 	var status standby.Status
-	return n.get(ctx, "/api/standby", &status) == nil &&
+	return n.get(ctx, "/api/standby", &status) == nil && len(status.Leftovers) > 0 &&
 		!slices.ContainsFunc(status.Leftovers, func(text string) bool { return !strings.Contains(text, "a stream's messages cannot move") })
 }
 
