@@ -132,6 +132,13 @@ func (u groupUses) unlisted() (recovered map[uint64]uint64, unproven []uint64) {
 	return recovered, unproven
 }
 
+func (u groupUses) used() (groups []uint64) {
+	for _, g := range u.m.GroupsInUse() {
+		groups = append(groups, g.ID)
+	}
+	return groups
+}
+
 func (u groupUses) empty(group uint64) bool { return u.all()[group] == round.Unused }
 
 func (c pairedCluster) lostQueues(ctx context.Context) (queues int, err error) {

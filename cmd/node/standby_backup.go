@@ -51,6 +51,9 @@ func (b *builder) unreplicatedCapture(caller standby.Caller, leaders round.Group
 		}
 		store := b.cluster.Meta.Pair()
 		copied, err := unreplicated.Ask(ctx, store, caller, ids)
+		if err == nil {
+			err = copied.CheckOnlyCopies(ctx, leaders.Status, groupUses{b.cluster.Meta}.used())
+		}
 		if err != nil {
 			return nil, time.Time{}, err
 		}

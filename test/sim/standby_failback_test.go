@@ -101,8 +101,8 @@ func TestAnInterruptedFailbackNeitherLosesNorRepeats(t *testing.T) {
 	})
 }
 
-// reopenEast cuts the link during a switchover, and reopens the primary by force.
-func (p pairTest) reopenEast() (heal func()) {
+// interruptSwitchover cuts the link once east has closed, and waits until west gives up.
+func (p pairTest) interruptSwitchover() (heal func()) {
 	ended := make(chan error, 1)
 	go func() {
 		_, _, err := p.west.site.Call(p.Context(), 0, http.MethodPost, "/api/standby/switchover", standby.SwitchoverRequest{TimeoutSeconds: 3})
@@ -113,6 +113,12 @@ func (p pairTest) reopenEast() (heal func()) {
 	}
 	heal = p.cutLink()
 	p.Log("the switchover has ended:", <-ended)
+	return heal
+}
+
+// reopenEast cuts the link during a switchover, and reopens the primary by force.
+func (p pairTest) reopenEast() (heal func()) {
+	heal = p.interruptSwitchover()
 	p.expectStatus(p.east, http.MethodPost, "/api/standby/promote", standby.PromoteRequest{Force: true}, http.StatusOK)
 	return heal
 }

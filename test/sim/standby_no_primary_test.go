@@ -181,3 +181,59 @@ func TestFailbackSavesAForgottenPrimaryThatIsFencedAsAStandby(t *testing.T) {
 		})
 	}
 }
+
+// Both clusters remember the interrupted switchover, so only west's queue groups know that it was promoted afterward.
+func TestFailbackSavesAStandbyThatGoesBackToItsInterruptedSwitchover(t *testing.T) {
+	withSingleNodes(t, func(p pairTest) {
+		p.east.client().fillQueue("orders", nil, "1")
+		p.follow()
+		heal := p.reopenEast()
+		early := p.west.copyAllDisks()
+		p.promote()
+		p.west.client().fillQueue("orders", nil, "2")
+		p.west.Machines[0].Stop()
+		heal()
+		p.west.revertMeta(p.T, early)
+		p.check(p.west.site.AwaitRole(p.Context(), "fenced"))
+		p.requestFailback(p.west, standby.FailbackRequest{AcceptDuplicates: true})
+		p.expectQueue(p.east, "orders", "1 1 2")
+	})
+}
+
+// East's meta group is frozen in an epoch that its queue groups have left.
+func TestFailbackSavesAPrimaryThatGoesBackToItsAbortedSwitchover(t *testing.T) {
+	withSingleNodes(t, func(p pairTest) {
+		p.east.client().fillQueue("orders", nil, "1")
+		p.follow()
+		heal := p.interruptSwitchover()
+		time.Sleep(10 * time.Second)
+		early := p.east.copyAllDisks()
+		heal()
+		p.east.Await(time.Minute, "east serves again", func() bool { return p.status(p.east).Serving })
+		heal = p.cutLink()
+		p.east.client().fillQueue("orders", nil, "2")
+		p.promote()
+		p.east.revertMeta(p.T, early)
+		heal()
+		time.Sleep(10 * time.Second)
+		p.requestFailback(p.east, standby.FailbackRequest{AcceptDuplicates: true})
+		if got := storedIDs(p.contents(p.west, "")["orders"]); !strings.Contains(got, "1") || !strings.Contains(got, "2") {
+			p.Errorf("the queue holds %q", got)
+		}
+	})
+}
+
+// A former primary has messages that no round has written.
+func TestAFormerPrimaryWithIdleQueuesFailsBackWithNothing(t *testing.T) {
+	withSingleNodes(t, func(p pairTest) {
+		p.east.client().fillQueue("orders", nil, "1")
+		p.follow()
+		p.switchToWest()
+		time.Sleep(10 * time.Second)
+		p.east, p.west = p.west, p.east
+		p.reopenEast()()
+		p.check(p.west.site.AwaitRole(p.Context(), "fenced"))
+		p.requestFailback(p.west, standby.FailbackRequest{})
+		p.expectQueue(p.east, "orders", "1")
+	})
+}

@@ -90,9 +90,8 @@ func (s *State) supersede(r Report, now time.Time) {
 	if s.Role == Standby && !s.Progress.NeedsOperator() && !s.ownsGeneration() && !forgotAttempt {
 		s.Promotion = copyOnly()
 	}
-	if !s.Frozen || s.Role == Standby { // a standby's follower must write no more
-		s.Epoch = max(s.Epoch+1, lineage.Floor(now.UnixNano())) // the queue groups are ahead if the meta group has gone back in time
-	}
+	// Even a frozen cluster needs a new epoch, because its queue groups can have thawed if the meta group has gone back in time.
+	s.Epoch = max(s.Epoch+1, lineage.Floor(now.UnixNano()))
 	if !s.Closed {
 		s.ClosedAt = now
 	}

@@ -1,6 +1,7 @@
 package follower_test
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -123,4 +124,17 @@ func TestTheRecoveryPointIsGivenUpBeforeACopyIsDiscarded(t *testing.T) {
 			t.Errorf("progress %+v after a write with an unknown outcome: %s", w.standby.Get().Progress, steps)
 		}
 	})
+}
+
+func TestEachGroupInUseIsMarkedAsACopyOnce(t *testing.T) {
+	for level, want := range map[uint64]map[uint64]int{6: nil, 7: {1: 1, 2: 1}} {
+		withEmptyGroup(t, level, func(w *world) {
+			w.sleep(5 * time.Second)
+			w.set(func() {
+				if !maps.Equal(w.marks, want) {
+					t.Errorf("level %d: the marks are %v, want %v", level, w.marks, want)
+				}
+			})
+		})
+	}
 }

@@ -110,6 +110,11 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 			return false, err
 		}
 	}
+	if complete && !header.Partial && c.history != "" {
+		if err := c.wrote(c.markCopies(ctx)); err != nil {
+			return false, err
+		}
+	}
 	if next.Error = ""; complete && header.Partial { // c.since stays, so that later rounds repeat what was left out
 		next.Behind.Point, next.Behind.PrimaryPoint = asked, header.At
 	} else if complete {

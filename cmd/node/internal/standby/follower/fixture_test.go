@@ -23,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // world connects a real follower to a real source. Everything around them is a fake that records its steps. Each side has the groups 1
@@ -37,6 +38,7 @@ type world struct {
 	primaryEpochs map[uint64]uint64
 	primaryLevel  uint64
 	standbyLevel  uint64
+	marks         map[uint64]int // how often each group of the standby was marked as a copy
 	roundBytes    uint64
 	deadLettering []queue.ID
 	slowAdditions bool
@@ -207,6 +209,9 @@ func (g groups) Status(_ context.Context, group, _ uint64) (s round.GroupStatus,
 	g.w.set(func() { s.Damaged, s.Bytes, s.LostRetained = g.w.damaged, g.w.standbyBytes, g.w.lostRetained })
 	g.w.set(func() { s.Tiered, s.Offloaded = g.w.tiered.standby, g.w.tiered.offloaded })
 	g.w.set(func() {
+		if g.w.marks[group] > 0 {
+			s.History = "\x00\x00\x00\x00" // the meta group, before its first entry
+		}
 		if g.w.ahead.Epoch >= s.Epoch {
 			s.FreezeState = g.w.ahead
 		}
@@ -243,7 +248,13 @@ func (groups) PositionsAt(context.Context, uint64, lineage.Point) ([]round.Queue
 	return nil, errors.ErrUnsupported
 }
 
-func (g groups) Propose(context.Context, uint64, []byte) ([]queue.Result, error) {
+func (g groups) Propose(_ context.Context, group uint64, batch []byte) ([]queue.Result, error) {
+	if commands, err := queue.Decode(batch); err == nil && len(commands) == 1 {
+		if c, ok := commands[0].(queue.Mirroring); ok && c.History != "" {
+			g.w.set(func() { xmaps.Put(&g.w.marks, group, g.w.marks[group]+1) })
+			return nil, nil
+		}
+	}
 	return nil, errors.Join(g.w.step("propose"), errors.ErrUnsupported)
 }
 

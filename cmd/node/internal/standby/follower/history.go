@@ -79,9 +79,9 @@ func encodeHistory(history map[uint64]lineage.Point) string {
 // the meta group has gone back in time. The primary could then have gone back to a moment in between, and would still pass checkHistory.
 func (c *copier) recoverHistory(ctx context.Context) error {
 	later := make(map[uint64]lineage.Point)
-	for _, encoded := range c.queues.histories {
+	for _, own := range slices.Sorted(maps.Keys(c.queues.histories)) {
 		metaIsLater := false // group 0 comes first
-		for r := varint.NewReader([]byte(encoded)); r.Len() > 0; {
+		for r := varint.NewReader([]byte(c.queues.histories[own])); r.Len() > 0; {
 			group, p := r.Uvarint(), lineage.Point{Term: r.Uvarint(), Began: r.Varint(), Index: r.Uvarint()}
 			if r.Failed() {
 				return stopError{ownLoss{errors.New("a queue group of the standby has an invalid record of the primary's history")}}
@@ -103,6 +103,19 @@ func (c *copier) recoverHistory(ctx context.Context) error {
 	maps.Copy(next.History, later)
 	c.noteOwnRevert()
 	return c.store(ctx, next)
+}
+
+// markCopies stores the history in each group in use that has none, such as an idle one of a former primary. A thaw clears it, so it proves
+// that the group has served no client since this round.
+func (c *copier) markCopies(ctx context.Context) error {
+	uses := c.cfg.Uses()
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(c.queues.histories)), func(group uint64) bool {
+		return c.queues.histories[group] != "" || uses[group] == round.Unused
+	})
+	return each(groups, func(i int) error {
+		_, err := c.cfg.Groups.Propose(ctx, groups[i], queue.EncodeCommands(queue.Mirroring{Epoch: c.pair.Epoch, History: c.history}))
+		return err
+	})
 }
 
 // noteRetained records the retained messages of a complete round, with an entry that shows whether the standby's group still has them.

@@ -22,7 +22,7 @@ type ownQueues struct {
 	unavailable []uint64 // their queues, by the primary's IDs and sorted
 
 	stored    storedSize
-	histories []string                    // the queue.FreezeState.History of each group
+	histories map[uint64]string           // the queue.FreezeState.History of each group
 	read      map[uint64]uint64           // the index at which each group was last read
 	positions map[queue.ID]queue.Position // by local ID
 	unsent    map[queue.ID]struct{}       // the positions that have changed since the last request
@@ -72,13 +72,13 @@ func (o *ownQueues) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.stored, o.histories = storedSize{}, o.histories[:0]
+	o.stored, o.histories = storedSize{}, make(map[uint64]string, len(groups))
 	for i, status := range statuses {
 		o.stored.add(&status)
 		if status.Damaged {
 			return stopError{ownLoss{fmt.Errorf("queue group %d of the standby has lost messages through corruption or a forced recovery", groups[i])}}
 		}
-		o.read[groups[i]], o.histories = status.Index, append(o.histories, status.History)
+		o.read[groups[i]], o.histories[groups[i]] = status.Index, status.History
 		o.cfg.View(func(t *topology.Topology) { o.note(t, groups[i], status.Positions) })
 	}
 	return nil

@@ -36,12 +36,16 @@ func (c *Copied) AwaitFrozen(ctx context.Context, status StatusFunc, groups []ui
 				continue
 			}
 			if err != nil {
-				return fmt.Errorf("cannot reach queue group %d of this cluster; start the nodes with its replicas (doctor lists those that are down): %w", group, err)
+				return unreachable(group, err)
 			}
 			return fmt.Errorf("queue group %d has not frozen yet; try again in a few seconds", group)
 		}
 	}
 	return nil
+}
+
+func unreachable(group uint64, err error) error {
+	return fmt.Errorf("cannot reach queue group %d of this cluster; start the nodes with its replicas (doctor lists those that are down): %w", group, err)
 }
 
 // Origin identifies the unreplicated messages. The ID changes with anything that can change them: another fencing, other positions,

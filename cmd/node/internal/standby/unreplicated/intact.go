@@ -8,6 +8,7 @@ import (
 	"math"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -56,6 +57,19 @@ func (s Server) isIntact(ctx context.Context, c *standbyCopy) (bool, error) {
 		return false, nil
 	}
 	return err == nil && lostRetained.Load() == c.LostRetained, err
+}
+
+// CheckOnlyCopies withdraws NothingToSave if one of the groups in use has thawed since the last round. The meta group cannot tell, because
+// it may have gone back to before a promotion.
+func (c *Copied) CheckOnlyCopies(ctx context.Context, status StatusFunc, groups []uint64) error {
+	for i := 0; c.NothingToSave && i < len(groups); i++ {
+		s, err := status(ctx, groups[i], math.MaxUint64) // no queue has changed after that index
+		if err != nil {
+			return unreachable(groups[i], err)
+		}
+		c.NothingToSave = s.History != "" || s.Level < level.Seventh
+	}
+	return nil
 }
 
 // Inspect takes the first two steps of a round, which sends nothing.
