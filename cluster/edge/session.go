@@ -109,7 +109,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, routes uint64, m *queu
 	size := messageBytes(m)
 	if r.Admitted {
 		s.unconfirmed.overdraw(size)
-	} else if err := s.unconfirmed.acquire(ctx, size, r.MayFail); errors.Is(err, ErrUnanswered) {
+	} else if err := s.unconfirmed.acquire(ctx, to[0], size, r.MayFail); errors.Is(err, ErrUnanswered) {
 		r.Notify(err)
 		return nil
 	} else if err != nil {
@@ -189,6 +189,7 @@ func (s *session) seal() {
 	s.receipts = make([]confirm.Receipt, 0, min(n+n/4, maxKeptReceipts))
 	s.bytes = 0
 	s.sealed = append(s.sealed, f)
+	s.pace(false)
 }
 
 // sealUnnumbered closes a batch with a placeholder session and number, which queue.Renumber must replace before the batch is sent. The
@@ -310,6 +311,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 	defer func() {
 		s.mu.Lock()
 		s.link = nil
+		s.pace(false)
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
 			s.disconnectedAt = time.Now() // start the publish timeout at the first disconnect, and restart it only if the link outlasted that timeout
 		}
@@ -375,6 +377,7 @@ func (s *session) handleResponse(link *publishLink, a queue.Result, seq uint64, 
 	if s.target.Group != 0 && len(s.flights)+len(s.sealed) == 0 {
 		s.linger.begin(f.receipts, s.receipts, s.confirmedAt.Sub(f.sent))
 	}
+	s.pace(true)
 	send := s.ready()
 	s.mu.Unlock()
 	if send {

@@ -270,7 +270,7 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 		defer cancel()
 		for range 4 { // four publishers each keep a small message in flight
 			streams.Go(func() {
-				for ctx.Err() == nil && b.acquire(ctx, 100, false) == nil {
+				for ctx.Err() == nil && b.acquire(ctx, 1, 100, false) == nil {
 					streams.Go(func() { time.Sleep(10 * time.Millisecond); b.release(100) })
 					time.Sleep(7 * time.Millisecond)
 				}
@@ -279,19 +279,19 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 		time.Sleep(time.Second)
 		bounded, stop := context.WithTimeout(ctx, time.Second)
 		defer stop()
-		if err := b.acquire(bounded, 1_000, false); err != nil {
+		if err := b.acquire(bounded, 1, 1_000, false); err != nil {
 			t.Fatalf("acquire: %v", err)
 		}
 		b.release(1_000)
 		// When a waiter gives up, the next waiter gets its turn.
-		must(t, b.acquire(ctx, 900, false))
+		must(t, b.acquire(ctx, 1, 900, false))
 		gone, leave := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer leave()
-		if err := b.acquire(gone, 1_000, false); !errors.Is(err, context.DeadlineExceeded) {
+		if err := b.acquire(gone, 1, 1_000, false); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("acquire: %v", err)
 		}
 		b.release(900)
-		if err := b.acquire(bounded, 1_000, false); err != nil {
+		if err := b.acquire(bounded, 1, 1_000, false); err != nil {
 			t.Fatalf("acquire: %v", err)
 		}
 		b.release(1_000)

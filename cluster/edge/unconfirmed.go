@@ -9,10 +9,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/fairqueue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // unconfirmedLimit limits a session's unconfirmed bytes. A message larger than the limit is admitted once nothing else is unconfirmed.
-// Waiters are admitted in order, so that small messages cannot starve a large message.
+// Waiters are admitted in turns by queue, so that small messages cannot starve a large message.
 //
 // A large message, which is one above scarceBytes, may then wait seconds for memory. Small messages need no reservation, and all virtual
 // hosts share the session, so they pass the large ones meanwhile.
@@ -21,7 +23,8 @@ type unconfirmedLimit struct {
 	used      int
 	reserving int // the part of used whose messages are waiting for memory
 	limit     int
-	waiters   []*waiter
+	waiters   fairqueue.Queue[queue.ID, *waiter]
+	pacing    pacing
 	scarce    atomic.Bool // whether the latest batch did not fit in the node-wide memory budget
 }
 
@@ -40,7 +43,7 @@ func (b *unconfirmedLimit) fits(n int) bool {
 	if n <= scarceBytes {
 		used -= b.reserving
 	}
-	return used == 0 || (used+n <= b.limit && (used+n <= scarceBytes || !b.scarce.Load()))
+	return !b.pacing.holds() && (used == 0 || (used+n <= b.limit && (used+n <= scarceBytes || !b.scarce.Load())))
 }
 
 // mayPass reports whether n bytes may be admitted before an earlier waiter. The caller holds mu.
@@ -50,12 +53,7 @@ func (b *unconfirmedLimit) mayPass(n int, earlier *waiter) bool {
 
 // admits reports whether n bytes can be admitted without waiting. The caller holds mu.
 func (b *unconfirmedLimit) admits(n int) bool {
-	for _, earlier := range b.waiters {
-		if !b.mayPass(n, earlier) {
-			return false
-		}
-	}
-	return b.fits(n)
+	return !b.waiters.Any(func(earlier *waiter) bool { return !b.mayPass(n, earlier) }) && b.fits(n)
 }
 
 // take acquires n bytes if that is possible without waiting. The caller holds mu.
@@ -67,21 +65,22 @@ func (b *unconfirmedLimit) take(n int) bool {
 	return true
 }
 
-// acquire waits until n bytes are available and takes them. If mayFail is set, failWaiters can abort the wait.
-func (b *unconfirmedLimit) acquire(ctx context.Context, n int, mayFail bool) error {
+// acquire waits until n bytes are available and takes them, in the turn of the given queue. If mayFail is set, failWaiters can abort the wait.
+func (b *unconfirmedLimit) acquire(ctx context.Context, id queue.ID, n int, mayFail bool) error {
 	b.mu.Lock()
 	if b.take(n) {
 		b.mu.Unlock()
 		return nil
 	}
 	t := &waiter{n: n, since: time.Now(), mayFail: mayFail, over: make(chan struct{})}
-	b.waiters = append(b.waiters, t)
+	b.waiters.Add(id, t, max(n, 1))
+	b.admit()
 	b.mu.Unlock()
-	wait := confirm.WaitOf(ctx)
-	wait.Begin(&t.since)
-	defer wait.End()
+	blocked := confirm.WaitOf(ctx)
+	blocked.Begin(&t.since)
+	defer blocked.End()
 	if b.scarce.Load() {
-		resume := wait.PauseTimeouts()
+		resume := blocked.PauseTimeouts()
 		defer resume()
 	}
 	select {
@@ -94,9 +93,8 @@ func (b *unconfirmedLimit) acquire(ctx context.Context, n int, mayFail bool) err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if i := slices.Index(b.waiters, t); i >= 0 {
-		b.waiters = slices.Delete(b.waiters, i, i+1)
-	} else if !t.timedOut { // it was admitted concurrently
+	b.waiters.Remove(func(w *waiter) bool { return w == t })
+	if wait.Closed(t.over) && !t.timedOut { // it was admitted concurrently
 		b.used -= n
 	}
 	b.admit()
@@ -107,7 +105,7 @@ func (b *unconfirmedLimit) acquire(ctx context.Context, n int, mayFail bool) err
 func (b *unconfirmedLimit) failWaiters(before time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.waiters = slices.DeleteFunc(b.waiters, func(t *waiter) bool {
+	b.waiters.Remove(func(t *waiter) bool {
 		if t.mayFail && !t.since.After(before) {
 			t.timedOut = true
 			close(t.over)
@@ -130,6 +128,7 @@ func (b *unconfirmedLimit) addReserving(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.reserving += n
+	b.pacing.granted -= min(max(n, 0), b.pacing.granted) // a message that waits for memory closes no batch meanwhile
 	b.admit()
 }
 
@@ -142,9 +141,10 @@ func (b *unconfirmedLimit) taken() int {
 // admit unblocks the waiting publishes that fit, in order. The caller holds mu.
 func (b *unconfirmedLimit) admit() {
 	var blocker *waiter // the smallest earlier waiter that stays
-	b.waiters = slices.DeleteFunc(b.waiters, func(w *waiter) bool {
+	b.waiters.Remove(func(w *waiter) bool {
 		if (blocker == nil || b.mayPass(w.n, blocker)) && b.fits(w.n) {
 			b.used += w.n
+			b.pacing.granted += w.n
 			close(w.over)
 			return true
 		}
@@ -153,6 +153,15 @@ func (b *unconfirmedLimit) admit() {
 		}
 		return false
 	})
+	switch p := &b.pacing; {
+	case blocker == nil:
+	case !p.holds():
+		b.waiters.KeepFirst() // it lacks room, which a flow of smaller messages would never leave
+	case p.timer == nil:
+		p.timer = time.AfterFunc(time.Until(p.until), func() { b.release(0) })
+	default:
+		p.timer.Reset(time.Until(p.until))
+	}
 }
 
 // HasCapacity reports whether Publish would accept m now without waiting.
@@ -166,13 +175,15 @@ func (e *Edge) HasCapacity(to []queue.ID, m *queue.Message) bool {
 	return true
 }
 
-// AwaitCapacity waits until the session of each queue has had room for a message of the given size. Publishes that were already waiting go
-// first. The room is not reserved, so the caller must set Receipt.Admitted to keep Publish from blocking. If mayFail is set, AwaitCapacity
+// AwaitCapacity waits until the session of each queue has had room for a message of the given size. It waits for its queue's
+// turn. The room is not reserved, so the caller must set Receipt.Admitted to keep Publish from blocking. If mayFail is set, AwaitCapacity
 // can time out with ErrUnanswered, like Publish.
 func (e *Edge) AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error {
+	var awaited []*session
 	for _, id := range to {
-		if s := e.sessionOf(id); s != nil {
-			if err := s.unconfirmed.acquire(ctx, size, mayFail); err != nil {
+		if s := e.sessionOf(id); s != nil && !slices.Contains(awaited, s) {
+			awaited = append(awaited, s)
+			if err := s.unconfirmed.acquire(ctx, id, size, mayFail); err != nil {
 				return err
 			}
 			s.unconfirmed.release(size)
