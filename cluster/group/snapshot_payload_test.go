@@ -102,6 +102,28 @@ func TestRebuildResumesAcrossLeaderChangesAndRestarts(t *testing.T) {
 	})
 }
 
+func TestASnapshotIsThrottledOnlyWhileNoMajorityDependsOnIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const backlog = 300 // sending these takes 75 s
+		w := frequentSnapshots(newWorld(t))
+		w.segments, w.rate = 16<<20, 256<<10
+		ps, l := w.startWithQueue()
+		away, other := without(ps, l)[0], without(ps, l)[1]
+		away.kill()
+		for i := uint64(1); i <= backlog; i++ {
+			mustPropose(t, l, large(i))
+		}
+		time.Sleep(time.Second)
+		back := w.start(away.id, three...)
+		time.Sleep(10 * time.Second)
+		if at := back.group.fsm.position(); at >= backlog {
+			t.Fatalf("the replica has reached entry %d despite the limit", at)
+		}
+		other.kill()
+		await(t, "the rebuild", 8*time.Second, func() bool { return back.group.fsm.position() >= backlog })
+	})
+}
+
 // After a power failure, the only up-to-date replica becomes leader. It can neither commit nor apply its log until a follower has caught up
 // from a snapshot. Sending the snapshot must therefore not wait for the log to be applied.
 func TestRestartedLeaderCanSendASnapshotWithoutFirstApplyingItsLog(t *testing.T) {

@@ -10,7 +10,7 @@ type SegmentGaps struct {
 }
 
 // Throttle waits until n more bytes of a segment file may be sent. Files and snapshots share one rate limit.
-func (ts *Transports) Throttle(ctx context.Context, n int) error { return ts.throttle.take(ctx, n) }
+func (ts *Transports) Throttle(ctx context.Context, n int) error { return ts.throttle.Take(ctx, n) }
 
 // CountReceived adds the bytes of a fetched segment file to Replica.Received, so that a move that is fetching files does not count as stuck.
 func (t *Transport) CountReceived(n int) { t.received.Add(uint64(n)) }

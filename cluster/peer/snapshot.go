@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +16,6 @@ import (
 
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/optional"
-	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -78,7 +77,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	if err != nil {
 		return fmt.Errorf("send snapshot to %s: %w", id, err)
 	}
-	s := snapshotSender{t: t, to: string(id), stream: stream, term: r.Term}
+	s := snapshotSender{t: t, to: string(id), stream: stream, term: r.Term, index: r.LastLogIndex}
 	began := time.Now()
 	err = s.send(r, data)
 	if errors.Is(err, io.EOF) { // io.EOF means only that the stream has ended; the response has the reason
@@ -133,6 +132,7 @@ type snapshotSender struct {
 	to     string // ServerID
 	stream pb.Raft_InstallSnapshotClient
 	term   uint64
+	index  uint64                // the last entry of the snapshot
 	chunk  *pb.RaftSnapshotChunk // the current, partly filled chunk of bodies
 	filled int
 	bodies int
@@ -207,7 +207,7 @@ func (s *snapshotSender) flush() error {
 	if s.chunk == nil {
 		return nil
 	}
-	if err := s.t.all.throttle.take(s.stream.Context(), s.filled); err != nil {
+	if err := s.throttle(s.filled); err != nil {
 		return err
 	}
 	err := s.stream.Send(s.chunk)
@@ -215,12 +215,28 @@ func (s *snapshotSender) flush() error {
 	return err
 }
 
+// throttle waits until n more bytes may be sent. It does not wait while the group can commit only with the receiver's vote, because all
+// its queues are then unavailable.
+func (s *snapshotSender) throttle(n int) error {
+	if r := s.t.raft.Load(); r != nil {
+		voters := s.t.voters(r)
+		others := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
+			p := s.t.Progress(id)
+			return id != s.t.all.cfg.Identity.ServerID && (p.LastIndex < s.index || time.Since(p.At) > s.t.all.cfg.Lease)
+		})
+		if len(others) <= len(voters)/2 && slices.Contains(voters, s.to) {
+			return s.stream.Context().Err()
+		}
+	}
+	return s.t.all.throttle.Take(s.stream.Context(), n)
+}
+
 func (s *snapshotSender) state(data io.Reader) error {
 	for {
 		b := make([]byte, snapshotChunkBytes)
 		n, err := io.ReadFull(data, b)
 		if n > 0 {
-			if err := s.t.all.throttle.take(s.stream.Context(), n); err != nil {
+			if err := s.throttle(n); err != nil {
 				return err
 			}
 			if err := s.stream.Send(&pb.RaftSnapshotChunk{Data: b[:n]}); err != nil {
@@ -406,28 +422,4 @@ func (r *snapshotReader) Read(b []byte) (int, error) {
 	n := copy(b, r.rest)
 	r.rest = r.rest[n:]
 	return n, nil
-}
-
-// throttle limits the total rate of this node's outgoing snapshots, to leave bandwidth for client traffic.
-type throttle struct {
-	perSecond int64
-
-	mu   sync.Mutex
-	next time.Time // earliest time of the next send
-}
-
-// take waits until n more bytes may be sent.
-func (t *throttle) take(ctx context.Context, n int) error {
-	t.mu.Lock()
-	now := time.Now()
-	if t.next.Before(now) {
-		t.next = now
-	}
-	delay := t.next.Sub(now)
-	t.next = t.next.Add(time.Duration(int64(n) * int64(time.Second) / t.perSecond))
-	t.mu.Unlock()
-	if delay > 0 {
-		wait.Sleep(ctx, delay)
-	}
-	return ctx.Err()
 }

@@ -62,9 +62,9 @@ type Transports struct {
 	pb.UnimplementedRaftServer
 	cfg       TransportsConfig
 	started   time.Time
-	dead      chan string // peers whose process is probably gone
-	throttle  throttle
-	abstained timestamp // see Abstain
+	dead      chan string   // peers whose process is probably gone
+	throttle  wait.Throttle // for outgoing snapshots, to leave bandwidth for client traffic
+	abstained timestamp     // see Abstain
 
 	loading   overdraft.Gate // large entries that are read from disk for a follower
 	receiving overdraft.Gate // large requests that are arriving from a leader
@@ -96,7 +96,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 		cfg: cfg, started: time.Now(),
 		loading: overdraft.NewGate(cfg.Memory), receiving: overdraft.NewGate(cfg.Memory), ingesting: overdraft.NewGate(cfg.Memory),
 		dead:     make(chan string, 64),
-		throttle: throttle{perSecond: cfg.SnapshotRate},
+		throttle: wait.Throttle{PerSecond: cfg.SnapshotRate},
 		groups:   make(map[uint64]*Transport),
 	}
 	pb.RegisterRaftServer(server, demoteService{ts})

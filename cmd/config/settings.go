@@ -361,7 +361,8 @@ func (s *Settings) resources() []Setting {
 		{Flag: "log-cache", Default: "0", Value: size(&c.CacheBytes),
 			Meaning: "Size of the memory cache for recently written messages and for messages read ahead from disk. 0 uses 1/16 of the node's memory, up to 48 MiB."},
 		{Flag: "unconfirmed-bytes", Default: "16MiB", Value: size(&c.UnconfirmedBytes),
-			Meaning: "Maximum size of the published messages in flight from this node to the leader of one queue group. Publishers wait when the limit is reached."},
+			Meaning: "Maximum size of the published messages in flight from this node to the leader of one queue group. " +
+				"Publishers wait when the limit is reached, and while the leader responds also when nine batches are unconfirmed."},
 		{Flag: "partial-message-buffer", OldFlag: "unfinished-bytes", Default: "0", Value: size(&c.UnfinishedBytes),
 			Meaning: "Memory limit per connection for partially received messages and uncommitted transactions. A connection that exceeds it is closed. " +
 				"0 uses 1/32 of the node's memory, up to 256 MiB, but at least 4 times max_message_size."},
@@ -380,7 +381,8 @@ func (s *Settings) resources() []Setting {
 		{Flag: "stall-timeout", Default: "60s", Value: duration(&c.StallTimeout, time.Second),
 			Meaning: "How long the disk can stall before the node exits. If a stall lasts longer than 1 second, the node transfers leadership to other nodes."},
 		{Flag: "snapshot-rate", Default: "128MiB", Value: size(&c.SnapshotRate),
-			Meaning: "Maximum bytes per second that this node sends in snapshots. Snapshots copy messages to new or lagging replicas."},
+			Meaning: "Maximum bytes per second that this node sends in snapshots. Snapshots copy messages to new or lagging replicas. " +
+				"The limit does not apply while a queue group has no majority without that replica."},
 		{Flag: "scrub-rate", Default: "4MiB", Value: rate(&c.ScrubRate),
 			Meaning: "Maximum bytes per second read by the daily scrub, which checks stored messages for corruption. 0 disables the scrub."},
 		{Flag: "stream-loss-wait", Default: "1h", Value: orNever(&c.StreamLossWait, time.Second),
