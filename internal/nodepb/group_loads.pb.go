@@ -108,6 +108,7 @@ type GroupLoadReport struct {
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Busy          float64                `protobuf:"fixed64,2,opt,name=busy,proto3" json:"busy,omitempty"`                                                                                // the share of the time, from 0 to 1, that the busier of the group's two goroutines has worked
 	Shares        map[uint64]float64     `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"` // by queue ID, the busiest queues' shares of the group's messages
+	Burdens       map[uint64]string      `protobuf:"bytes,4,rep,name=burdens,proto3" json:"burdens,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by queue ID, why a queue should not share the group
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,6 +164,13 @@ func (x *GroupLoadReport) GetShares() map[uint64]float64 {
 	return nil
 }
 
+func (x *GroupLoadReport) GetBurdens() map[uint64]string {
+	if x != nil {
+		return x.Burdens
+	}
+	return nil
+}
+
 var File_group_loads_proto protoreflect.FileDescriptor
 
 const file_group_loads_proto_rawDesc = "" +
@@ -170,14 +178,18 @@ const file_group_loads_proto_rawDesc = "" +
 	"\x11group_loads.proto\x12\twarren.v1\"\x13\n" +
 	"\x11GroupLoadsRequest\"E\n" +
 	"\x0fGroupLoadsReply\x122\n" +
-	"\x06groups\x18\x01 \x03(\v2\x1a.warren.v1.GroupLoadReportR\x06groups\"\xb6\x01\n" +
+	"\x06groups\x18\x01 \x03(\v2\x1a.warren.v1.GroupLoadReportR\x06groups\"\xb5\x02\n" +
 	"\x0fGroupLoadReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04busy\x18\x02 \x01(\x01R\x04busy\x12>\n" +
-	"\x06shares\x18\x03 \x03(\v2&.warren.v1.GroupLoadReport.SharesEntryR\x06shares\x1a9\n" +
+	"\x06shares\x18\x03 \x03(\v2&.warren.v1.GroupLoadReport.SharesEntryR\x06shares\x12A\n" +
+	"\aburdens\x18\x04 \x03(\v2'.warren.v1.GroupLoadReport.BurdensEntryR\aburdens\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x012Q\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a:\n" +
+	"\fBurdensEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012Q\n" +
 	"\n" +
 	"GroupLoads\x12C\n" +
 	"\aMeasure\x12\x1c.warren.v1.GroupLoadsRequest\x1a\x1a.warren.v1.GroupLoadsReplyB,Z*github.com/warrenmq/warren/internal/nodepbb\x06proto3"
@@ -194,23 +206,25 @@ func file_group_loads_proto_rawDescGZIP() []byte {
 	return file_group_loads_proto_rawDescData
 }
 
-var file_group_loads_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_group_loads_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_group_loads_proto_goTypes = []any{
 	(*GroupLoadsRequest)(nil), // 0: warren.v1.GroupLoadsRequest
 	(*GroupLoadsReply)(nil),   // 1: warren.v1.GroupLoadsReply
 	(*GroupLoadReport)(nil),   // 2: warren.v1.GroupLoadReport
 	nil,                       // 3: warren.v1.GroupLoadReport.SharesEntry
+	nil,                       // 4: warren.v1.GroupLoadReport.BurdensEntry
 }
 var file_group_loads_proto_depIdxs = []int32{
 	2, // 0: warren.v1.GroupLoadsReply.groups:type_name -> warren.v1.GroupLoadReport
 	3, // 1: warren.v1.GroupLoadReport.shares:type_name -> warren.v1.GroupLoadReport.SharesEntry
-	0, // 2: warren.v1.GroupLoads.Measure:input_type -> warren.v1.GroupLoadsRequest
-	1, // 3: warren.v1.GroupLoads.Measure:output_type -> warren.v1.GroupLoadsReply
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 2: warren.v1.GroupLoadReport.burdens:type_name -> warren.v1.GroupLoadReport.BurdensEntry
+	0, // 3: warren.v1.GroupLoads.Measure:input_type -> warren.v1.GroupLoadsRequest
+	1, // 4: warren.v1.GroupLoads.Measure:output_type -> warren.v1.GroupLoadsReply
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_group_loads_proto_init() }
@@ -224,7 +238,7 @@ func file_group_loads_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_group_loads_proto_rawDesc), len(file_group_loads_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -63,12 +63,15 @@ func (b *Balancer) step(ctx context.Context) {
 	}
 }
 
-// next is plan.Next with the sizes of the queues. A size can only make a move worse, so it measures just the queues that the plan chooses.
+// next is plan.Next with the sizes of the queues, or else plan.Separate. A size can only make a move worse, so it measures just the queues
+// that the plan chooses.
 func (b *Balancer) next(ctx context.Context, groups []plan.Group) (plan.Move, bool) {
 	for measured := make(map[queue.ID]bool); ; {
 		move, ok := plan.Next(groups)
-		if !ok || measured[move.Queue] {
-			return move, ok
+		if !ok {
+			return plan.Separate(groups)
+		} else if measured[move.Queue] {
+			return move, true
 		}
 		measured[move.Queue] = true
 		bytes, known := b.Space.QueueBytes(ctx, move.Queue)
@@ -106,6 +109,7 @@ func (b *Balancer) groups() (groups []plan.Group) {
 		}
 		if covered == samples {
 			g.Queues = b.queues(info.ID, loads)
+			g.Count, g.Burdens = b.burdens(info.ID)
 			groups = append(groups, g)
 		} else if used {
 			unknown[g.Node] = true
@@ -127,4 +131,23 @@ func (b *Balancer) queues(group uint64, loads map[queue.ID]float64) (queues []pl
 		}
 	})
 	return queues
+}
+
+// burdens counts the queues of a group, and lists those that have burdened it in every sample.
+func (b *Balancer) burdens(group uint64) (count int, burdens []plan.Move) {
+	latest := b.history[len(b.history)-1][group].Burdens
+	b.Meta.View(func(t *topology.Topology) {
+		count = t.CountIn(group)
+		for _, id := range slices.Sorted(maps.Keys(latest)) {
+			q, reason := t.QueueByID(queue.ID(id)), latest[id]
+			if q == nil || q.Group != group || slices.ContainsFunc(b.history, func(s map[uint64]Load) bool { return s[group].Burdens[id] == "" }) {
+				continue
+			}
+			if _, resting := b.tried[q.ID]; resting || q.Move().Pinned || staysPut(q) || canceled(q) {
+				reason = ""
+			}
+			burdens = append(burdens, plan.Move{Queue: q.ID, Reason: reason})
+		}
+	})
+	return count, burdens
 }

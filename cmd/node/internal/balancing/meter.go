@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
@@ -31,6 +32,8 @@ type Load struct {
 	Leader string             // ServerID
 	Busy   float64            // from 0 to 1
 	Shares map[uint64]float64 // by queue ID, the busiest queues' shares of the messages; empty for a quiet group
+
+	Burdens map[uint64]string // see plan.Burdens
 }
 
 // Meter measures the groups that this node leads. It works only when it is asked, and visits a group's queues only if the group is not quiet.
@@ -55,6 +58,7 @@ type reading struct {
 	engine            *leader.Engine
 	at                time.Time
 	applying, serving time.Duration
+	backlogged        time.Duration
 	messages          map[uint64]float64 // by queue ID; nil if the group was quiet
 }
 
@@ -66,7 +70,7 @@ func (m *Meter) read() map[uint64]reading {
 	all := make(map[uint64]reading)
 	for id, engine := range m.Engines() {
 		if replica, hosted := m.Replica(id); hosted && id != cluster.TransientGroup {
-			all[id] = reading{engine: engine, at: time.Now(), applying: replica.ApplyTime(), serving: engine.BusyTime()}
+			all[id] = reading{engine: engine, at: time.Now(), applying: replica.ApplyTime(), serving: engine.BusyTime(), backlogged: replica.Stats().Backlogged}
 		}
 	}
 	return all
@@ -97,9 +101,10 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 			continue
 		}
 		report := &nodepb.GroupLoadReport{Group: id, Busy: max(now.applying-before.applying, now.serving-before.serving).Seconds() / elapsed}
-		if report.Busy >= plan.Quiet || m.MessageCost > 0 {
+		backlogged := (now.backlogged - before.backlogged).Seconds() / elapsed
+		if max(report.Busy, backlogged) >= plan.Quiet || m.MessageCost > 0 {
 			var err error
-			if now.messages, err = countMessages(ctx, now.engine); err != nil {
+			if now.messages, err = byQueue(ctx, now.engine, messages); err != nil {
 				m.Logger.Debug("cannot measure the queues of a group", "group", id, "error", err)
 				continue
 			}
@@ -109,6 +114,7 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 			}
 			all[id] = now
 		}
+		report.Burdens = plan.Burdens(id, max(report.Busy, backlogged), report.Shares, m.sizes(ctx, id, now.engine))
 		reply.Groups = append(reply.Groups, report)
 	}
 	m.mu.Lock()
@@ -117,8 +123,26 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 	return reply, nil
 }
 
-func countMessages(ctx context.Context, e *leader.Engine) (map[uint64]float64, error) {
-	values, err := e.Values(ctx, false, func(f *leader.Figures) float64 { return float64(f.Published + f.Events.DeliverGet()) })
+// sizes returns the bytes of a group's queues, unless none can have a large backlog.
+func (m *Meter) sizes(ctx context.Context, id uint64, e *leader.Engine) map[uint64]float64 {
+	var total queue.Totals
+	if replica, hosted := m.Replica(id); hosted {
+		replica.Locked(func(s *queue.State) { total = s.Totals() })
+	}
+	if total.Bytes < plan.LargeBacklog {
+		return nil
+	}
+	sizes, err := byQueue(ctx, e, func(f *leader.Figures) float64 { return float64(f.Bytes - min(f.RemoteBytes, f.Bytes)) })
+	if err != nil {
+		m.Logger.Debug("cannot measure the backlogs of a group", "group", id, "error", err)
+	}
+	return sizes
+}
+
+func messages(f *leader.Figures) float64 { return float64(f.Published + f.Events.DeliverGet()) }
+
+func byQueue(ctx context.Context, e *leader.Engine, metric func(*leader.Figures) float64) (map[uint64]float64, error) {
+	values, err := e.Values(ctx, false, metric)
 	counts := make(map[uint64]float64, len(values))
 	for _, v := range values {
 		counts[uint64(v.Queue)] = v.Value
@@ -163,7 +187,7 @@ func (m *Meter) Collect(ctx context.Context) map[uint64]Load {
 	loads := make(map[uint64]Load)
 	for i, reply := range replies {
 		for _, g := range reply.GetGroups() {
-			loads[g.GetGroup()] = Load{nodes[i], g.GetBusy(), g.GetShares()}
+			loads[g.GetGroup()] = Load{nodes[i], g.GetBusy(), g.GetShares(), g.GetBurdens()}
 		}
 	}
 	return loads

@@ -44,6 +44,7 @@ type Group struct {
 	Reserved  bool // see topology.Topology.Reserved
 	Count     int  // all of its queues, including those that Queues leaves out
 	Queues    []Queue
+	Burdens   []Move // the queues that burden others, without targets; a queue that must stay has no reason
 }
 
 // Replicas is a group's number of replicas. Queues move only between groups that are equal in this.

@@ -1,0 +1,46 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+const (
+	// LargeBacklog is the size from which a queue leaves a shared group. A replica that lacks it delays all queues of the group.
+	LargeBacklog = 1 << 30
+	// dominant is the share of a group's messages from which one queue counts as the cause of the group's saturation.
+	dominant = 0.9
+)
+
+// Burdens returns the reason for each queue of a group that burdens the others. saturation is the share of the time in which the group
+// was busy or had a backlog of entries. shares and bytes describe its queues. topology.QueueMove.Separated knows the reasons' first words.
+func Burdens(group uint64, saturation float64, shares, bytes map[uint64]float64) map[uint64]string {
+	reasons := make(map[uint64]string)
+	for id, share := range shares {
+		if saturation >= busyGroup && share >= dominant {
+			reasons[id] = fmt.Sprintf("queue group %d stays saturated, and the queue has %d%% of its traffic", group, percent(share))
+		}
+	}
+	for id, size := range bytes {
+		if size >= LargeBacklog {
+			reasons[id] = fmt.Sprintf("queue group %d has other queues, and the queue holds %.1f GiB", group, size/(1<<30))
+		}
+	}
+	return reasons
+}
+
+// Separate moves a queue that burdens others to another group of its node. That group has no other queues, or only such ones. It has
+// fewer queues than the source even after the move, so the moves end.
+func Separate(groups []Group) (Move, bool) {
+	groups = slices.SortedFunc(slices.Values(groups), func(a, b Group) int { return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.ID, b.ID)) })
+	for _, from := range slices.Backward(groups) {
+		i := slices.IndexFunc(from.Burdens, func(m Move) bool { return m.Reason != "" })
+		for _, to := range groups {
+			if i >= 0 && to.Node == from.Node && to.Replicas == from.Replicas && !to.Closed && to.Count == len(to.Burdens) && to.Count+1 < from.Count {
+				return Move{from.Burdens[i].Queue, to.ID, from.Burdens[i].Reason}, true
+			}
+		}
+	}
+	return Move{}, false
+}

@@ -1,0 +1,44 @@
+package plan
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+func TestBurdensAreLargeBacklogsAndTheCauseOfASaturation(t *testing.T) {
+	bytes := map[uint64]float64{1: LargeBacklog - 1, 2: LargeBacklog}
+	for saturation, want := range map[float64][]uint64{0.5: {2}, 0.9: {1, 2}} {
+		got := Burdens(7, saturation, map[uint64]float64{1: 0.95, 3: 0.05}, bytes)
+		if !slices.Equal(slices.Sorted(maps.Keys(got)), want) {
+			t.Errorf("at a saturation of %v: %v", saturation, got)
+		}
+		for _, reason := range got {
+			if !(topology.QueueMove{Reason: reason}).Separated() {
+				t.Errorf("new queues would join a queue that has moved because %s", reason)
+			}
+		}
+	}
+}
+
+func TestABurdenMovesOnlyAwayFromOtherQueues(t *testing.T) {
+	burden, fixed := []Move{{Queue: 9, Reason: "large"}}, []Move{{Queue: 8}}
+	packed := Group{ID: 1, Node: "a", Count: 20, Burdens: append(slices.Clone(fixed), burden...)}
+	for name, c := range map[string]struct {
+		groups []Group
+		want   uint64
+	}{
+		"to the emptiest group": {[]Group{packed, {ID: 2, Node: "a", Count: 1, Burdens: fixed}, {ID: 3, Node: "a"}}, 3},
+		"to other burdens":      {[]Group{packed, {ID: 2, Node: "a", Count: 1, Burdens: fixed}}, 2},
+		"not to a quiet queue":  {[]Group{packed, {ID: 2, Node: "a", Count: 1}}, 0},
+		"not to unfit groups":   {[]Group{packed, {ID: 2, Node: "b"}, {ID: 3, Node: "a", Closed: true}, {ID: 4, Node: "a", Replicas: Replicas{1, 1}}}, 0},
+		"not if it is alone":    {[]Group{{ID: 1, Node: "a", Count: 1, Burdens: burden}, {ID: 2, Node: "a"}}, 0},
+		"not if it must stay":   {[]Group{{ID: 1, Node: "a", Count: 20, Burdens: fixed}, {ID: 2, Node: "a"}}, 0},
+	} {
+		if move, ok := Separate(c.groups); ok != (c.want != 0) || move.To != c.want || (ok && move.Queue != 9) {
+			t.Errorf("%s: the move is %+v", name, move)
+		}
+	}
+}
