@@ -294,8 +294,10 @@ func (d *dev) start(i int) error {
 	}
 	n.cmd = exec.Command(self, "server", "--config", "none", "--name", n.name, "--data", n.dir,
 		"--listen", d.address(devAMQP+i), "--gossip", d.address(devGossip+i), "--peer", d.address(devPeer+i),
-		"--management", d.address(devManagement+i), "--metrics", d.address(devMetrics+i),
-		"--seeds", strings.Join(seeds, ","), "--expect", strconv.Itoa(d.nodes))
+		"--management", d.address(devManagement+i), "--metrics", d.address(devMetrics+i), "--expect", strconv.Itoa(d.nodes))
+	if d.nodes > 1 { // with seeds, a single node would first search for a cluster
+		n.cmd.Args = append(n.cmd.Args, "--seeds", strings.Join(seeds, ","))
+	}
 	n.cmd.Args = append(n.cmd.Args, d.protocolFlags(n)...)
 	if d.side != "" {
 		n.cmd.Args = append(n.cmd.Args, "--cluster-name", d.side)
