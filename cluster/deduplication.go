@@ -5,24 +5,33 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // trimAtOnce is the approximate number of IDs that one log entry removes from deduplication windows.
 const trimAtOnce = 8 * queue.TrimLimit
 
 // trimWindows frees deduplication state that publishing never cleans up: the expired IDs of idle queues, and all IDs of exchanges that no
-// longer deduplicate. It costs nothing in a group without deduplication windows.
+// longer deduplicate. It also limits the windows while they take too much memory. It costs nothing in a group without deduplication windows.
 func (r *reconciler) trimWindows(ctx context.Context) error {
-	var ids uint64
+	var ids, limit, applied uint64
 	r.log.Locked(func(s *queue.State) {
 		if !s.FreezeState().Frozen {
-			ids = s.Totals().DeduplicationIDs
+			ids, limit, applied = s.Totals().DeduplicationIDs, queue.WindowLimit(s), s.Level()
 		}
 	})
-	if ids == 0 {
+	if ids == 0 && limit == 0 {
 		return nil
+	}
+	if r.windowLimit != nil && applied >= level.Seventh {
+		if wanted := r.windowLimit(r.group, limit); wanted != limit {
+			if _, err := r.proposeTrims(ctx, []queue.Command{queue.LimitWindows{IDs: wanted}}); err != nil {
+				return err
+			}
+		}
 	}
 	obsolete, err := r.obsoleteWindows(ctx)
 	if err == nil {
@@ -37,8 +46,17 @@ func (r *reconciler) trimWindows(ctx context.Context) error {
 func (r *reconciler) expiredWindows() (trims []queue.Command) {
 	now, ids := r.clock.Now(), uint64(0)
 	r.log.Locked(func(s *queue.State) {
+		limit := queue.WindowLimit(s)
+		if limit == 0 {
+			r.shortened = nil
+		}
 		s.Each(func(q *queue.Queue) {
-			if ids < trimAtOnce && q.NeedsTrim(now) {
+			if limit > 0 && queue.WindowIDs(q) >= limit && !r.shortened[q.ID()] {
+				xmaps.Put(&r.shortened, q.ID(), true)
+				r.logger.Warn("deduplication window shortened, because it is among the largest and room for IDs is short",
+					"vhost", q.Settings().VHost, "queue", q.Settings().Name, "ids", queue.WindowIDs(q), "limit", limit)
+			}
+			if ids < trimAtOnce && (q.NeedsTrim(now) || (limit > 0 && queue.WindowIDs(q) > limit)) {
 				trims = append(trims, queue.TrimWindows{Queue: q.ID()})
 				ids += min(q.DeduplicationIDs(), queue.TrimLimit)
 			}

@@ -56,6 +56,9 @@ type Leading struct {
 	// DroppedOutcomes is the counter for leader.Config.
 	DroppedOutcomes atomic.Uint64
 
+	// WindowLimit returns the queue.LimitWindows that a group needs, given its current one. It may be nil.
+	WindowLimit func(group, current uint64) uint64
+
 	inFlight leader.InFlightBytes
 
 	Clock leader.TimeSource // nil: the system clock
@@ -135,7 +138,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	}
 	engine := leader.New(cfg)
 	rec := newReconciler(group, l.Self, l.Meta, log, engine, l.Logger)
-	rec.clock, rec.guard = l.Clock, guard
+	rec.clock, rec.guard, rec.windowLimit = l.Clock, guard, l.WindowLimit
 	rec.relocator.repair = moveRepair{r: rec, propose: l.Propose, reverts: l.Reverts}
 	l.Engines.add(group, term, engine, rec)
 	defer l.Engines.remove(group, engine)

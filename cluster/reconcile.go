@@ -53,6 +53,9 @@ type reconciler struct {
 	undefined atomic.Pointer[[]queue.ID] // the queues that may be orphans, as of the last full pass
 	logged    map[queue.ID]bool          // which of them were logged as orphans
 
+	windowLimit func(group, current uint64) uint64 // see Leading.WindowLimit
+	shortened   map[queue.ID]bool                  // the queues that were logged as being at that limit
+
 	wake   chan struct{}
 	mu     sync.Mutex
 	noted  map[queue.ID]struct{} // queues deleted or changed since the last pass

@@ -138,7 +138,7 @@ func (t *statistics) update(s *queue.State) (list []Figures) {
 		l.known, l.of, l.vhosts = true, make(map[queue.ID]counted), make(map[string]Length)
 		t.losses = make(losses)
 		s.Each(func(sq *queue.Queue) {
-			f := t.of(sq)
+			f := t.of(s, sq)
 			l.note(sq, &f)
 			t.losses.update(sq)
 		})
@@ -153,7 +153,7 @@ func (t *statistics) update(s *queue.State) (list []Figures) {
 			list = append(list, Figures{Queue: id, Gone: true})
 			continue
 		}
-		f := t.of(sq)
+		f := t.of(s, sq)
 		f.Before, f.NewLosses = before.Length, t.losses.update(sq)
 		l.note(sq, &f)
 		list = append(list, f)

@@ -37,6 +37,7 @@ type Figures struct {
 
 	Duplicates       uint64 // messages dropped by deduplication since the queue was created
 	DeduplicationIDs uint64 // the number of IDs in the queue's deduplication windows, and of its unique jobs
+	WindowLimit      uint64 `json:",omitempty"` // queue.WindowLimit, if the queue has reached it
 
 	RemoteBytes uint64 `json:",omitempty"` // the part of a stream's Bytes that is in the object store
 	RemoteKnown bool   `json:",omitempty"` // false unless the queue is a stream, and in the reports of older releases
@@ -117,7 +118,7 @@ type statistics struct {
 }
 
 // of returns the statistics of one queue. The caller holds the state's lock.
-func (t *statistics) of(sq *queue.Queue) Figures {
+func (t *statistics) of(s *queue.State, sq *queue.Queue) Figures {
 	settings := sq.Settings()
 	f := Figures{
 		Queue: sq.ID(), VHost: settings.VHost,
@@ -125,6 +126,9 @@ func (t *statistics) of(sq *queue.Queue) Figures {
 		Spilled: t.spilled(sq), Scheduled: sq.Scheduled(),
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
+	if queue.WindowIDs(sq) >= queue.WindowLimit(s) {
+		f.WindowLimit = queue.WindowLimit(s)
+	}
 	f.RestoreIncomplete = sq.RestoreProgress().Backup != 0 && !sq.RestoreProgress().Complete
 	f.GroupKey, f.IsStream, f.Copying, f.Jobs = settings.GroupKey, settings.Stream, sq.Copying(), newJobStats(&settings)
 	if f.IsStream {
@@ -189,7 +193,7 @@ func ledgerOf(s *queue.State, sq *queue.Queue) *queue.Ledger {
 func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Figures) {
 		s.Each(func(sq *queue.Queue) {
-			f := e.stats.of(sq)
+			f := e.stats.of(s, sq)
 			f.Ledger = ledgerOf(s, sq)
 			if !f.idle() {
 				f.OldestReady, f.OldestUnacked = e.stats.oldest(sq, oldestScanLimitAll)
@@ -206,7 +210,7 @@ func (e *Engine) Values(ctx context.Context, ages bool, metric func(*Figures) fl
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Value) {
 		var f Figures // reused to avoid a heap allocation per queue; metric must not keep the pointer
 		s.Each(func(sq *queue.Queue) {
-			f = e.stats.of(sq)
+			f = e.stats.of(s, sq)
 			if ages {
 				f.OldestReady, f.OldestUnacked = e.stats.oldest(sq, oldestScanLimitAll)
 			}
@@ -224,7 +228,7 @@ func (e *Engine) StatsOf(ctx context.Context, ids []queue.ID) ([]Figures, error)
 		list := make([]Figures, 0, len(ids))
 		for _, id := range ids {
 			if sq := s.Queue(id); sq != nil {
-				f := e.stats.of(sq)
+				f := e.stats.of(s, sq)
 				f.Ledger = ledgerOf(s, sq)
 				f.OldestReady, f.OldestUnacked = e.stats.oldest(sq, oldestScanLimit)
 				if len(ids) == 1 {

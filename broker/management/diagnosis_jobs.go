@@ -24,12 +24,12 @@ func (all backlogs) idsByGroup() idsByGroup {
 
 // jobSymptoms holds the signs that a setting for job queues may hold a queue back, even if its consumers acknowledge messages.
 type jobSymptoms struct {
-	group, ids                       uint64 // ids includes those of deduplication windows
-	unique, atLimit, unfair, grouped bool
+	group, ids                                  uint64 // ids includes those of deduplication windows
+	unique, atLimit, unfair, grouped, shortened bool
 }
 
 func jobSymptomsOf(group uint64, f *leader.Figures) jobSymptoms {
-	s := jobSymptoms{group: group, ids: f.DeduplicationIDs, grouped: f.GroupKey != ""}
+	s := jobSymptoms{group: group, ids: f.DeduplicationIDs, grouped: f.GroupKey != "", shortened: f.WindowLimit > 0}
 	if j := f.Jobs; j != nil {
 		s.atLimit = j.MaxUnacked > 0 && f.Unacked >= uint64(j.MaxUnacked)
 		s.unfair = j.ShortOfMemory || (j.FairKey != "" && f.Unacked >= doctor.ManyHeld)
@@ -44,6 +44,7 @@ func jobSuspects(all backlogs, groupIDs idsByGroup) [][]leader.Value {
 		all.values(func(b *backlog) (uint64, bool) { return b.ready, b.jobs.atLimit }),
 		all.values(func(b *backlog) (uint64, bool) { return b.ready + b.unacked, b.jobs.unfair }),
 		all.values(func(b *backlog) (uint64, bool) { return b.ready, b.jobs.grouped }),
+		all.values(func(b *backlog) (uint64, bool) { return b.jobs.ids, b.jobs.shortened }),
 		all.values(func(b *backlog) (uint64, bool) {
 			return b.jobs.ids, b.jobs.unique && doctor.NearIDLimit(b.jobs.ids, groupIDs[b.jobs.group])
 		}),

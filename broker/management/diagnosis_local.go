@@ -173,7 +173,7 @@ func (s *stuckAPI) queueFacts(q *observe.Queue, groupIDs idsByGroup) (f doctor.Q
 		return f, false
 	}
 	f = doctor.Queue{
-		VHost: def.VHost, Name: def.Name, Paused: def.Paused, Copying: q.Copying, Parks: parks(&settings, q.Ledger),
+		VHost: def.VHost, Name: def.Name, Paused: def.Paused, Copying: q.Copying, WindowLimit: q.WindowLimit, Parks: parks(&settings, q.Ledger),
 		Consumers: q.Consumers, Delayed: q.Delayed, Discarded: map[string]uint64{}, LostLetters: map[string]uint64{}, Jobs: jobs,
 	}
 	f.Polling, f.Unread = pollingFacts(q, &settings), isUnread(def, q)

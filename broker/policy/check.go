@@ -64,6 +64,9 @@ func CheckLevel(p *Policy, cluster uint64) error {
 			return level.Require("silencing the finding "+kind, level.Sixth, cluster)
 		}
 	}
+	if p.Silences("deduplication_shortened") && cluster < level.Seventh {
+		return level.Require("silencing the finding deduplication_shortened", level.Seventh, cluster)
+	}
 	if _, err := compileAt(cluster, p.Pattern); err != nil {
 		return level.Require("pattern '"+p.Pattern+"'", level.Second, cluster)
 	}

@@ -17,6 +17,8 @@ type moment struct {
 	level  uint64  // the state's level before the entry
 	totals *Totals // the state's totals, excluding the queue being changed
 
+	windowLimit, idShare uint64 // see WindowLimit and idShare
+
 	accounting *accounting // nil if the entry's effects are not counted
 	segments   *archive.Index
 	recordings *recordings // nil if there are none
@@ -178,7 +180,7 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 		return false
 	}
 	w := q.waiting(m).allowForHops(q.settings, l.passed.get(i))
-	return m.admitted || (q.hasRoomForIDs(m.totals.DeduplicationIDs, 1) && q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i))))
+	return m.admitted || (q.hasRoomForIDs(m.totals.DeduplicationIDs, 1, m.idShare) && q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i))))
 }
 
 // publishEach decides for each message, in order, whether to store it, refuse it or drop it as a duplicate. It continues after a refusal,

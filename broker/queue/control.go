@@ -100,6 +100,7 @@ const (
 	tagMirroringHistory = 89
 
 	tagMirrorClaims = 90
+	tagLimitWindows = 91
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -163,6 +164,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.appendKind(appendTag(dst, tagSchedule, c.queue()))
 	case TrimWindows:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
+	case LimitWindows:
+		return appendTag(dst, tagLimitWindows, ID(c.IDs))
 	case MirrorClaims:
 		return c.append(dst)
 	case ChangeFlows:
@@ -345,6 +348,8 @@ func (r *reader) command() (Command, error) {
 		c = r.scheduleCommand(q)
 	case tagTrimWindows:
 		c = TrimWindows{Queue: q, Exchange: r.Uint64()}
+	case tagLimitWindows:
+		c = LimitWindows{IDs: uint64(q)}
 	case tagMirrorClaims:
 		c = r.mirrorClaims(q)
 	case tagChangeFlows:
@@ -385,7 +390,7 @@ func (r *reader) command() (Command, error) {
 	}
 	s, isSettle := c.(Settle)
 	badKind := isSettle && (s.Kind < Ack || s.Kind > lostInRecovery)
-	if r.Failed() || q == 0 || badKind {
+	if r.Failed() || (q == 0 && tag != tagLimitWindows) || badKind {
 		return nil, fmt.Errorf("%w: %T", ErrMalformed, c)
 	}
 	return c, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/dedupid"
 )
 
 // These methods detect a duplicate either by its stamp (producers.go) or by finding its ID in a deduplication window (window.go). For IDs
@@ -51,6 +52,7 @@ func (q *Queue) expireDeduplication(m moment) {
 	}
 	if q.windows != nil {
 		q.windows.trim(m.at)
+		q.windows.shorten(m.windowLimit)
 	}
 }
 
@@ -76,7 +78,7 @@ func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 	}
 	q.eachWindow(m, l, i, func(exchange uint64, settings Deduplication, id messageID) {
 		if w := q.windows.configure(exchange, settings); w != nil && (exchange != 0 || q.settings.Deduplication.Enabled()) {
-			duplicate = duplicate || id.in(w, m.at)
+			duplicate = duplicate || w.holds(&id, m.at)
 		}
 	})
 	if duplicate {
@@ -95,7 +97,7 @@ func (q *Queue) recordStored(m moment, l *load, i uint32) {
 		if q.windows == nil {
 			q.windows = new(windows)
 		}
-		q.windows.add(exchange, settings, id, m.at, m.totals.DeduplicationIDs)
+		q.windows.add(exchange, settings, id, m.at, m.mustEvict(q.windows.ids))
 	})
 }
 
@@ -135,13 +137,13 @@ type arrival struct {
 func (a *arrival) identify(header string, at uint64) bool {
 	if !a.identified || a.header != header {
 		if _, parts, ok := a.extensions.AMQP10(); ok {
-			a.id = readMessageID10(&parts, header, at)
+			a.id = dedupid.Read10(&parts, header, at)
 		} else {
-			a.id = readMessageID(a.properties, header, at)
+			a.id = dedupid.Read(a.properties, header, at)
 		}
 		a.header, a.identified = header, true
 	}
-	return a.id.found
+	return a.id.Found
 }
 
 // readArrivals decodes the fields needed for deduplication, once per section. It exempts dead-lettered and moved messages. The queue may

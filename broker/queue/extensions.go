@@ -180,3 +180,39 @@ func (e Extensions) DeathsSinceMove() (n uint8, moved bool) {
 func (e Extensions) WithDeathsSinceMove(n uint8) Extensions {
 	return slices.Clip(e.Without(extensionMoved)).Append(extensionMoved, []byte{n})
 }
+
+// ExtensionAMQP10 marks a message published over AMQP 1.0. It requires level 3. Package format10 encodes the value as:
+//
+//	form of the body u8, four lengths uv, annotations, properties, application properties, data prefix, footer
+//
+// The annotations are an encoded map. The properties and application properties are encoded sections.
+const ExtensionAMQP10 ExtensionTag = 7
+
+// AMQP10 splits the value of ExtensionAMQP10 into its five parts. An empty part is nil.
+func (e Extensions) AMQP10() (form uint8, parts [5][]byte, ok bool) {
+	value, ok := e.Get(ExtensionAMQP10)
+	if !ok {
+		return 0, parts, false
+	}
+	r := newReader(value)
+	form = r.Byte()
+	for i, size := range [...]uint64{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()} {
+		if size > 0 {
+			parts[i] = r.Take(size)
+		}
+	}
+	if r.Len() > 0 {
+		parts[4] = r.Rest()
+	}
+	return form, parts, !r.Failed()
+}
+
+// Without returns a copy of e with the given tag removed.
+func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
+	for r := newReader(e); r.Len() > 0; {
+		if t, value := r.extension(); t != tag && !r.Failed() {
+			others = others.Append(t, value)
+		}
+	}
+	return slices.Clip(others)
+}

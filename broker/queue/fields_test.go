@@ -44,6 +44,8 @@ func eachTestState(t *testing.T, visit func(*siteGroup)) {
 		build(g)
 		visit(g)
 	}
+	g.do(LimitWindows{IDs: 1000})
+	visit(g)
 	g.do(Freeze{Epoch: 3, Frozen: true})
 	g.do(Mirroring{Epoch: 3, History: "h"})
 	visit(g)

@@ -85,6 +85,7 @@ func (s *State) applyFreeze(c Freeze) Result {
 		r.Notes = ""
 		s.relocations[id] = r
 	}
+	s.windowLimit = 0 // no leader updates it while the group is frozen
 	newCopy := c.CopyEpoch > before.Epoch
 	s.freeze = FreezeState{Epoch: c.Epoch, Frozen: c.Frozen, Damaged: before.Damaged && c.Frozen && !newCopy}
 	if newCopy {

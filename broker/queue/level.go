@@ -47,6 +47,9 @@ func (s *State) appendLevel(dst []byte) []byte {
 	if s.freeze.Epoch > 0 {
 		flagged |= hasFreeze
 	}
+	if s.windowLimit > 0 {
+		flagged |= hasWindowLimit
+	}
 	if s.segments.Last == 0 {
 		dst = binary.AppendUvarint(dst, flagged)
 	} else {
@@ -57,6 +60,9 @@ func (s *State) appendLevel(dst []byte) []byte {
 	}
 	if s.freeze.Epoch > 0 {
 		dst = s.appendFreeze(dst)
+	}
+	if s.windowLimit > 0 {
+		dst = binary.AppendUvarint(dst, s.windowLimit)
 	}
 	if s.level >= level.Third {
 		dst = s.txs.append(dst)
@@ -79,6 +85,10 @@ func (s *State) appendLevel(dst []byte) []byte {
 // restoreLevel decodes the output of appendLevel. It rejects levels that this version does not support.
 func (s *State) restoreLevel(r *reader) error {
 	s.level = r.Uvarint()
+	limitsWindows := s.level&hasWindowLimit != 0 && uint64(uint32(s.level)) >= level.Seventh
+	if limitsWindows {
+		s.level &^= hasWindowLimit
+	}
 	listsFreeze := s.level&hasFreeze != 0 && uint64(uint32(s.level)) >= level.Fifth
 	if listsFreeze {
 		s.level &^= hasFreeze
@@ -104,6 +114,11 @@ func (s *State) restoreLevel(r *reader) error {
 	}
 	if listsFreeze {
 		s.restoreFreeze(r)
+	}
+	if limitsWindows {
+		if s.windowLimit = r.Uvarint(); s.windowLimit == 0 {
+			r.Fail()
+		}
 	}
 	s.accounting.enabled = s.level >= level.Fourth
 	if s.level >= level.Third {

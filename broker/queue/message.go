@@ -112,6 +112,15 @@ func (q *Queue) RunAt(seq uint64) (messages, averageBytes int) {
 	return int(r.live), int(r.bytes / r.live)
 }
 
+// StoredSize returns the body size of a message without reading the log. It is exact if the queue had a byte limit when the message arrived.
+func StoredSize(q *Queue, seq uint64) int {
+	if _, x := q.find(seq); x != nil && x.details != nil && x.details.sizes != nil {
+		return int(x.details.sizes.get(uint32(seq - x.base)))
+	}
+	_, average := q.RunAt(seq)
+	return average
+}
+
 // EncodedMessage extracts one encoded message from a publish batch, so that the message can be stored separately. The result points into
 // batch. Every ordinal of a sub-batch yields the whole sub-batch, as it is stored, without a position.
 func EncodedMessage(batch []byte, ordinal uint32) ([]byte, error) {

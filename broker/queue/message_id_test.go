@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/dedupid"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -66,8 +67,8 @@ func TestMessageIDsNeverChange(t *testing.T) {
 		"truncated":        {[]byte("\x00\x80\x04abc"), "", ""},
 	} {
 		got := ""
-		if id := readMessageID(c.properties, c.header, level.Third); id.found {
-			got = hex.EncodeToString(id.digest[:])
+		if id := dedupid.Read(c.properties, c.header, level.Third); id.Found {
+			got = hex.EncodeToString(id.Digest[:])
 		}
 		if got != c.want {
 			t.Errorf("%s: digest %q, want %q", name, got, c.want)
@@ -78,7 +79,7 @@ func TestMessageIDsNeverChange(t *testing.T) {
 		"l\x7f\x00\x00\x00\x00\x00\x00\x00": 2_592_000_000, text(strings.Repeat("9", 30)): 2_592_000_000,
 		"b\xff": 0, text("1s"): 0, "t\x01": 0, "d\x7f\xf8\x00\x00\x00\x00\x00\x01": 0,
 	} {
-		if got := readMessageID(properties("a", header("x-cache-ttl", field)), "", level.Third).ttl; got != want {
+		if got := dedupid.Read(properties("a", header("x-cache-ttl", field)), "", level.Third).TTL; got != want {
 			t.Errorf("x-cache-ttl %q: %d, want %d", field, got, want)
 		}
 	}
@@ -111,17 +112,17 @@ func TestNumericIDsEqualTheirTextFromLevel4(t *testing.T) {
 
 func TestCacheTTLHeaderIsAnyNumberFromLevel4(t *testing.T) {
 	for _, field := range []string{text(" 1000"), text("1000.0"), "f\x44\x7a\x00\x00"} {
-		encoded := properties("a", header(ttlHeader, field))
-		if old, now := readMessageID(encoded, "", level.Third).ttl, readMessageID(encoded, "", level.Fourth).ttl; old != 0 || now != 1000 {
+		encoded := properties("a", header(dedupid.TTLHeader, field))
+		if old, now := dedupid.Read(encoded, "", level.Third).TTL, dedupid.Read(encoded, "", level.Fourth).TTL; old != 0 || now != 1000 {
 			t.Errorf("x-cache-ttl %q: %d at level 3 and %d at level 4, want 0 and 1000", field, old, now)
 		}
 	}
 }
 
 func FuzzMessageID(f *testing.F) {
-	f.Add(properties("a", header(ttlHeader, text("5")), header(DeduplicationHeader, "I1234")))
+	f.Add(properties("a", header(dedupid.TTLHeader, text("5")), header(DeduplicationHeader, "I1234")))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if id := readMessageID(p, "", level.Known); id.ttl > MaxDeduplicationTTL || id.found == (id.digest == digest{}) {
+		if id := dedupid.Read(p, "", level.Known); id.TTL > MaxDeduplicationTTL || id.Found == (id.Digest == digest{}) {
 			t.Errorf("read %+v", id)
 		}
 	})
@@ -147,7 +148,7 @@ func (s *script) identify10(sent sentID) []byte {
 		application = wire10.Map{{Key: DeduplicationHeader, Value: []byte(sent.id)}}
 	}
 	if sent.longer {
-		application = append(application, wire10.Map{{Key: ttlHeader, Value: int64(99999999999)}}...)
+		application = append(application, wire10.Map{{Key: dedupid.TTLHeader, Value: int64(99999999999)}}...)
 	}
 	p := parts10(annotations, application, id)
 	return slices.Concat([]byte{1, byte(len(p[0])), byte(len(p[1])), byte(len(p[2])), 0}, p[0], p[1], p[2])
@@ -170,14 +171,14 @@ func TestDeduplicationIDsAreEqualAcrossProtocols(t *testing.T) {
 		"uuid":       {parts10(nil, nil, wire10.UUID{15: 1}), "", wire.Properties{MessageID: "urn:uuid:00000000-0000-0000-0000-000000000001"}},
 		"annotation": {parts10(one(wire10.Symbol(DeduplicationHeader), "h"), nil, "a"), "", wire.Properties{Headers: wire.Table{DeduplicationHeader: "h"}}},
 		"property":   {parts10(nil, one("id", int64(-3)), "a"), "id", wire.Properties{Headers: wire.Table{"id": int32(-3)}}},
-		"ttl":        {parts10(nil, one(ttlHeader, uint32(200)), "a"), "", wire.Properties{MessageID: "a", Headers: wire.Table{ttlHeader: int32(200)}}},
+		"ttl":        {parts10(nil, one(dedupid.TTLHeader, uint32(200)), "a"), "", wire.Properties{MessageID: "a", Headers: wire.Table{dedupid.TTLHeader: int32(200)}}},
 	} {
 		properties, err := c.same.Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, want := readMessageID10(&c.parts, c.header, level.Known), readMessageID(properties, c.header, level.Known)
-		if got != want || got.found == (name == "none") {
+		got, want := dedupid.Read10(&c.parts, c.header, level.Known), dedupid.Read(properties, c.header, level.Known)
+		if got != want || got.Found == (name == "none") {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
@@ -185,8 +186,8 @@ func TestDeduplicationIDsAreEqualAcrossProtocols(t *testing.T) {
 
 func TestDecimalAndLargeUnsignedIDsFromLevel4(t *testing.T) {
 	read := func(at uint64, v any) messageID {
-		parts := parts10(nil, wire10.Map{{Key: DeduplicationHeader, Value: v}, {Key: ttlHeader, Value: v}}, "fallback")
-		return readMessageID10(&parts, "", at)
+		parts := parts10(nil, wire10.Map{{Key: DeduplicationHeader, Value: v}, {Key: dedupid.TTLHeader, Value: v}}, "fallback")
+		return dedupid.Read10(&parts, "", at)
 	}
 	half := wire10.Decimal32{0x32, 0, 0, 175} // 17.5
 	for _, c := range []struct{ value, before, now any }{
@@ -198,23 +199,23 @@ func TestDecimalAndLargeUnsignedIDsFromLevel4(t *testing.T) {
 		if got, want := read(level.Third, c.value), read(level.Third, c.before); got != want {
 			t.Errorf("%v at level 3: got %+v, want %+v", c.value, got, want)
 		}
-		if got, want := read(level.Fourth, c.value), read(level.Fourth, c.now); got.digest != want.digest || got.ttl != want.ttl {
+		if got, want := read(level.Fourth, c.value), read(level.Fourth, c.now); got.Digest != want.Digest || got.TTL != want.TTL {
 			t.Errorf("%v at level 4: got %+v, want %+v", c.value, got, want)
 		}
 	}
 	for _, other := range []any{nil, "17", "18", wire10.Decimal32{0x32, 0, 0, 176}} {
-		if read(level.Fourth, half).digest == read(level.Fourth, other).digest {
+		if read(level.Fourth, half).Digest == read(level.Fourth, other).Digest {
 			t.Errorf("17.5 is the same ID as %v", other)
 		}
 	}
 }
 
 func FuzzMessageID10(f *testing.F) {
-	p := parts10(wire10.Map{{Key: wire10.Symbol(ttlHeader), Value: 1.5}}, nil, wire10.UUID{})
+	p := parts10(wire10.Map{{Key: wire10.Symbol(dedupid.TTLHeader), Value: 1.5}}, nil, wire10.UUID{})
 	f.Add(slices.Concat([]byte{1, byte(len(p[0])), byte(len(p[1])), byte(len(p[2])), 0}, p[0], p[1], p[2]))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		a := arrival{extensions: Extensions{}.Append(ExtensionAMQP10, value)}
-		if found := a.identify("", level.Known); found == (a.id.digest == digest{}) || a.id.ttl > MaxDeduplicationTTL {
+		if found := a.identify("", level.Known); found == (a.id.Digest == digest{}) || a.id.TTL > MaxDeduplicationTTL {
 			t.Fatalf("inconsistent ID %+v", a.id)
 		}
 	})

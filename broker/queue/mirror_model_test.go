@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/dedupid"
 	"github.com/warrenmq/warren/internal/statefields"
 )
 
@@ -228,7 +229,7 @@ func (p recoveryPoint) check(t *testing.T, primary contents, standby *site) {
 	g, id := standby.find(1)
 	for _, h := range slices.Concat(primary...) { // a message may have left the queue that has its ID
 		if w := g.state.Queue(id).windows.find(0); w != nil {
-			if _, known := w.newest[readMessageID(properties(h.body), "", level.Fifth).digest]; known && !have[h.body] {
+			if _, known := w.newest[dedupid.Read(properties(h.body), "", level.Fifth).Digest]; known && !have[h.body] {
 				t.Fatalf("the window has the ID of %v, which the standby lacks", h)
 			}
 		}

@@ -178,7 +178,7 @@ func (ws *windows) addNewer(m moment, w *window, entries []byte) (older []byte) 
 		if position, has := w.newest[digest(e)]; has && timeOfEntry(w.entry(position)) >= timeOfEntry(e) {
 			list[i] = nil
 		} else if timeOfEntry(e) > timeOfEntry(w.entry(w.first)) {
-			ws.add(w.exchange, w.settings, messageID{digest: digest(e), ttl: binary.LittleEndian.Uint32(e[entryTTL:])}, timeOfEntry(e), m.totals.DeduplicationIDs)
+			ws.add(w.exchange, w.settings, messageID{Digest: digest(e), TTL: binary.LittleEndian.Uint32(e[entryTTL:])}, timeOfEntry(e), m.mustEvict(ws.ids))
 			list[i] = nil
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // varint, and fixed-width numbers are little-endian:
 //
 //	version u8 = 1, level uv, [last segment number uv: see hasSegments], [presettled ranges: see hasPresettled],
-//	[freeze state: see hasFreeze],
+//	[freeze state: see hasFreeze], [limit of the windows: see hasWindowLimit],
 //	then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, [from level 6: first voided batch uv], batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv

@@ -47,6 +47,8 @@ type State struct {
 	relocations map[ID]Relocation // from level 6
 	transit     map[ID]struct{}   // the queues that are held or being copied
 
+	windowLimit uint64 // from level 7
+
 	retained retained.Store
 	segments archive.Index
 
@@ -124,7 +126,7 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
 	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals, accounting: &s.accounting}
-	m.segments, s.index = &s.segments, e.Index
+	m.segments, m.windowLimit, m.idShare, s.index = &s.segments, s.windowLimit, idShare(s), e.Index
 	if len(s.recordings) > 0 {
 		m.recordings = &s.recordings
 	}
@@ -201,6 +203,9 @@ func (s *State) apply(m moment, c Command) Result {
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.purge(m, q, c) })
 	case TrimWindows:
 		return s.trimWindows(m, c)
+	case LimitWindows:
+		s.level, s.windowLimit = max(s.level, c.Level()), c.IDs
+		return Result{Status: Applied}
 	case Level:
 		return s.raise(c)
 	case scheduleCommand:

@@ -237,7 +237,7 @@ func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 			switch q, _ := s.getOrCreate(id); {
 			case q.sealed:
 				return TxRefusal{TxQueueDeleting, id}
-			case !q.fit(q.waiting(m), 0, 0, sum.messages, sum.bytes), !q.hasRoomForIDs(s.totals.DeduplicationIDs-q.DeduplicationIDs(), sum.messages):
+			case !q.fit(q.waiting(m), 0, 0, sum.messages, sum.bytes), !q.hasRoomForIDs(s.totals.DeduplicationIDs-q.DeduplicationIDs(), sum.messages, m.idShare):
 				return TxRefusal{TxQueueFull, id}
 			}
 		}

@@ -29,7 +29,7 @@ func (q *Queue) jobID(m moment, l *load, i uint32) (d jobids.Digest, found bool)
 	}
 	a := &l.readArrivals()[i]
 	found = a.identify(q.settings.Deduplication.Header, m.level)
-	return a.id.digest, found
+	return a.id.Digest, found
 }
 
 // isQueuedJob reports whether message i of a section must be dropped because another message holds its ID.
@@ -63,10 +63,10 @@ func (q *Queue) assignIDs(m moment, l *load, i, j uint32, list jobids.List, firs
 var maxJobIDs uint64 = MaxDeduplicationSize // tests lower it
 
 // hasRoomForIDs reports whether the queue may accept n more messages. It cannot forget an ID without letting a duplicate in, so at the
-// limits on IDs it is full instead. others counts the IDs of the group's other queues.
-func (q *Queue) hasRoomForIDs(others, n uint64) bool {
+// limits on IDs it is full instead. others counts the IDs of the group's other queues, and share is idShare.
+func (q *Queue) hasRoomForIDs(others, n, share uint64) bool {
 	ids := q.jobs.Len() + n
-	return q.jobs == nil || ids <= guaranteedIDs || (ids <= maxJobIDs && others+ids <= MaxDeduplicationIDs)
+	return q.jobs == nil || ids <= guaranteedIDs || (ids <= maxJobIDs && (ids <= share || others+ids <= MaxDeduplicationIDs))
 }
 
 // firstJob returns a sequence number below which no message holds an ID.
@@ -74,12 +74,11 @@ func (q *Queue) firstJob() uint64 { return cmp.Or(q.jobs.FirstQueued(), q.next) 
 
 // JobBytes estimates the memory of the IDs of all unique jobs.
 func (s *State) JobBytes() (bytes int64) {
-	const idBytes = 75
 	if s.totals.DeduplicationIDs == 0 {
 		return 0
 	}
 	for _, q := range s.holding {
-		bytes += idBytes * int64(q.jobs.Len())
+		bytes += IDBytes * int64(q.jobs.Len())
 	}
 	return bytes
 }

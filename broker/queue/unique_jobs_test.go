@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/dedupid"
 	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 	"github.com/warrenmq/warren/internal/testtier"
 )
@@ -31,8 +32,8 @@ func uniqueJobsGroup(t testing.TB) *siteGroup {
 func (g *siteGroup) heldIDs(id ID) (lists [2][]jobids.Entry) {
 	add := func(l jobids.List, number uint64, ref Ref) {
 		m, _ := g.message(ref, number)
-		if read := readMessageID(m.Properties, "", level.Sixth); read.found {
-			lists[l] = append(lists[l], jobids.Entry{Number: number, Digest: read.digest})
+		if read := dedupid.Read(m.Properties, "", level.Sixth); read.Found {
+			lists[l] = append(lists[l], jobids.Entry{Number: number, Digest: read.Digest})
 		}
 	}
 	q := g.state.Queue(id)
@@ -68,7 +69,7 @@ func (g *siteGroup) publishJobs(r *rand.Rand, id ID, when string) {
 		} else if r.IntN(4) == 0 {
 			batch[i] = scheduledJob(fmt.Sprint("job", r.IntN(12)), *g.now)
 		}
-		if d := readMessageID(batch[i].Properties, "", level.Sixth).digest; moved || !taken[d] {
+		if d := dedupid.Read(batch[i].Properties, "", level.Sixth).Digest; moved || !taken[d] {
 			taken[d] = true
 			want++
 		}

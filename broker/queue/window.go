@@ -9,25 +9,35 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/dedupid"
 )
 
 // These limits are part of the state machine, so any change requires a new level.
 const (
 	// DefaultDeduplicationTTL and MaxDeduplicationTTL are one hour and 30 days, in milliseconds.
 	DefaultDeduplicationTTL = 60 * 60 * 1000
-	MaxDeduplicationTTL     = 30 * 24 * 60 * 60 * 1000
+	MaxDeduplicationTTL     = dedupid.MaxTTL
 
 	// DefaultDeduplicationSize and MaxDeduplicationSize are the default and maximum number of IDs in a deduplication window.
 	DefaultDeduplicationSize = 250_000
 	MaxDeduplicationSize     = 5_000_000
 
 	// MaxDeduplicationIDs limits the total IDs in a group's deduplication windows, to keep snapshots well below their size limit. At the
-	// limit, each new ID evicts the oldest ID in the same window. A window may always grow to guaranteedIDs entries.
+	// limit, each new ID evicts the oldest ID in the same window. A window may always grow to guaranteedIDs entries, and from
+	// level 7 a queue to its idShare.
 	MaxDeduplicationIDs = 20_000_000
 	guaranteedIDs       = 100
 
 	// TrimLimit is the maximum number of IDs removed from a window at a time. It bounds the duration of Apply.
 	TrimLimit = 4096
+)
+
+// DeduplicationHeader holds a message's deduplication ID, unless Deduplication.Header names another header.
+const DeduplicationHeader = dedupid.Header
+
+type (
+	digest    = dedupid.Digest
+	messageID = dedupid.ID
 )
 
 // Deduplication sets how many IDs a window keeps, and for how long. The zero value disables deduplication.
@@ -104,11 +114,15 @@ func (w *window) contains(d digest, now int64) bool {
 	return ok && !w.expired(position, now)
 }
 
+func (w *window) holds(id *messageID, now int64) bool {
+	return w.contains(id.Digest, now) || (id.Former != digest{} && w.contains(id.Former, now))
+}
+
 func (w *window) add(id messageID, now int64) {
 	var e [entryBytes]byte
-	copy(e[:], id.digest[:])
+	copy(e[:], id.Digest[:])
 	binary.LittleEndian.PutUint64(e[entryTime:], uint64(now))
-	binary.LittleEndian.PutUint32(e[entryTTL:], id.ttl)
+	binary.LittleEndian.PutUint32(e[entryTTL:], id.TTL)
 	w.push(e[:])
 }
 
@@ -145,13 +159,17 @@ func (w *window) trim(now int64) (removed uint64) {
 	for ; removed < TrimLimit && w.len() > 0 && w.expired(w.first, now); removed++ {
 		w.removeOldest()
 	}
-	// A Go map never shrinks, so copy it to free memory. To keep the copy fast, wait until only a few entries remain.
-	if n := len(w.newest); w.peak > blockEntries && n <= min(w.peak/8, 16*TrimLimit) {
-		smaller := make(map[digest]uint32, n)
-		maps.Copy(smaller, w.newest)
-		w.newest, w.peak = smaller, n
+	if w.peak > blockEntries && len(w.newest) <= min(w.peak/8, 16*TrimLimit) { // the copy is fast once only a few entries remain
+		w.shrink()
 	}
 	return removed
+}
+
+// shrink copies the index to free memory, because a Go map never shrinks.
+func (w *window) shrink() {
+	smaller := make(map[digest]uint32, len(w.newest))
+	maps.Copy(smaller, w.newest)
+	w.newest, w.peak = smaller, len(smaller)
 }
 
 // worthTrimming reports whether removing the expired IDs would empty the window or free at least one block of memory.
@@ -254,15 +272,14 @@ func (ws *windows) remove(w *window) {
 	ws.ids -= uint64(w.len())
 }
 
-// add records an ID. It evicts the window's oldest ID if the window is full or the group has reached MaxDeduplicationIDs. The last argument
-// is the number of IDs in the group's other queues.
-func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, now int64, others uint64) {
+// add records an ID. It evicts the window's oldest ID if the window is full, or if evicts is set and the window has its guaranteedIDs.
+func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, now int64, evicts bool) {
 	i, ok := ws.search(exchange)
 	if !ok {
 		ws.list = slices.Insert(ws.list, i, &window{exchange: exchange, settings: settings})
 	}
 	w := ws.list[i]
-	if w.len() >= settings.Size || (w.len() >= guaranteedIDs && others+ws.ids >= MaxDeduplicationIDs) {
+	if w.len() >= settings.Size || (w.len() >= guaranteedIDs && evicts) {
 		w.removeOldest()
 		ws.ids--
 	}
@@ -320,8 +337,9 @@ func (q *Queue) NeedsTrim(now time.Time) bool {
 	return q.windows != nil && slices.ContainsFunc(q.windows.list, func(w *window) bool { return w.worthTrimming(now.UnixNano()) })
 }
 
-// TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes up to roughly TrimLimit expired IDs. A
-// nonzero Exchange identifies a deleted exchange, whose whole window is removed. Result.Count is the number of IDs removed.
+// TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes up to roughly TrimLimit expired IDs, and
+// some above the WindowLimit. A nonzero Exchange identifies a deleted exchange, whose whole window is removed.
+// Result.Count is the number of IDs removed.
 type TrimWindows struct {
 	Queue    ID
 	Exchange uint64
@@ -340,6 +358,7 @@ func (s *State) trimWindows(m moment, c TrimWindows) Result {
 			q.windows.configure(c.Exchange, Deduplication{})
 		} else if q.windows != nil {
 			q.windows.trim(m.at)
+			q.windows.shorten(m.windowLimit)
 		}
 		return before - q.DeduplicationIDs()
 	})

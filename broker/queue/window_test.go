@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/dedupid"
 )
 
 func windowOf(ttl time.Duration, size uint32) Configure {
@@ -102,7 +103,7 @@ func TestDeduplicationWindowEvictsByAgeAndSize(t *testing.T) {
 
 func TestMessageHeaderOverridesDeduplicationTTL(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 10))
-	p.send(withID("long", header(ttlHeader, text("120000"))), withID("short", header(ttlHeader, text("1000"))), withID("plain"))
+	p.send(withID("long", header(dedupid.TTLHeader, text("120000"))), withID("short", header(dedupid.TTLHeader, text("1000"))), withID("plain"))
 	p.now = p.now.Add(time.Second)
 	p.expect("long short plain", "short")
 	p.now = p.now.Add(time.Minute)
@@ -278,7 +279,7 @@ func TestDeduplicationAllocatesPerBatch(t *testing.T) {
 // deduplicatingState is a seed for the fuzz tests.
 func deduplicatingState(t testing.TB) *State {
 	p := newIDPublisher(t, windowOf(time.Minute, 3))
-	p.send(withID("a"), withID("a"), viaExchange("b", 7), withID("c", header(ttlHeader, text("5"))))
+	p.send(withID("a"), withID("a"), viaExchange("b", 7), withID("c", header(dedupid.TTLHeader, text("5"))))
 	return p.state
 }
 
@@ -287,7 +288,7 @@ func deduplicatingBatches() [][]byte {
 	for _, m := range []Message{viaExchange("a", 7), viaExchange("a", 7, 1, 2), withID("b")} {
 		b.Add(one, &m)
 	}
-	return [][]byte{b.Seal(Session{78, 1}, 1), EncodeCommands(windowOf(time.Second, 2), TrimWindows{1, 0}, TrimWindows{1, 7})}
+	return [][]byte{b.Seal(Session{78, 1}, 1), EncodeCommands(windowOf(time.Second, 2), TrimWindows{1, 0}, TrimWindows{1, 7}, LimitWindows{101})}
 }
 
 // BenchmarkDeduplication applies batches of new IDs to a full window.

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/dedupid"
 )
 
 // This file models deduplication for TestReplicasAgree. It does not model the moment at which expired IDs are physically removed. That
@@ -47,7 +48,7 @@ func (s *script) identify(m *Message, identified bool) (sent sentID) {
 	m.Properties = properties(sent.id)
 	switch rapid.IntRange(0, 5).Draw(s.t, "window") {
 	case 3:
-		sent.longer, m.Properties = true, properties(sent.id, header(ttlHeader, text("99999999999")))
+		sent.longer, m.Properties = true, properties(sent.id, header(dedupid.TTLHeader, text("99999999999")))
 	case 4, 5:
 		sent.exchange = rapid.Uint64Range(1, 2).Draw(s.t, "exchange")
 		m.DuplicateCheck = NewDuplicateCheck(ExchangeWindow{sent.exchange, modelWindow, []ID{1, 3}})

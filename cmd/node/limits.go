@@ -9,7 +9,6 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/protocol/amqp10"
-	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/alarm"
@@ -149,17 +148,13 @@ func (b *builder) newMemory() *memory.Monitor {
 	m.Measure(budget.Caches, b.removed.Bytes)
 	m.Measure(budget.Queued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
 	m.Measure(budget.Queued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
-	m.Measure(budget.Queued, b.jobMemory)
+	m.Measure(budget.Queued, func() int64 { return b.deduplicationIDs().Bytes() })
 	m.Measure(budget.Queued, func() int64 { return b.retained.Memory() })
 	return m
 }
 
-// jobMemory estimates the memory of the IDs of unique jobs in this node's replicas.
-func (b *builder) jobMemory() (bytes int64) {
-	for _, g := range b.cluster.Host.Groups() {
-		g.Locked(func(s *queue.State) { bytes += s.JobBytes() })
-	}
-	return bytes
+func (b *builder) deduplicationIDs() memory.IDs {
+	return memory.IDs{Groups: b.cluster.Host.Groups, Budget: b.memory.Budget}
 }
 
 // followWatermark passes a new memory watermark to the memory budget and to the Config.MemoryLimit callback.

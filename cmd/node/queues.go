@@ -79,7 +79,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 		Unused: b.definitions.Unused, Expired: b.definitions.Expired, DeadLetter: b.deadLetters.DeadLetter, Ledger: b.removals.Observe, Memory: b.memory.Budget,
 		CountReturns: b.cfg.CountReturns, VHosts: &b.stats.VHosts, Filters: &b.stats.Filters, Releases: &b.stats.Releases, Logger: queueLogger,
 		DroppedAnnotations: &b.stats.DroppedAnnotations, Stopping: func() bool { return b.ineligible.Is(nodestate.ShuttingDown) },
-		Lease: b.cluster.Meta.Lease(),
+		Lease: b.cluster.Meta.Lease(), WindowLimit: func(group, current uint64) uint64 { return b.deduplicationIDs().Limit(group, current) },
 		Freeze: func() queue.Freeze {
 			p := b.cluster.Meta.Pair().Get()
 			return queue.Freeze{Epoch: p.Epoch, Frozen: p.Frozen, ForcedEpoch: p.ForcedEpoch, CopyEpoch: p.CopyEpoch}

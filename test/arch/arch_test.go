@@ -202,7 +202,7 @@ func under(pkg, parent string) bool {
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
 	pure := []string{"internal/backoff", "internal/errcode", "internal/remedy", "internal/broker/setting", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/broker/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/node/internal/balancing/plan", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint", "internal/lineage", "internal/ordered", "internal/plural", "internal/xmaps", "internal/xslices"}
-	for _, name := range []string{"archive", "entryinfo", "flow", "gaps", "ident", "jobids", "keymap", "restoring", "retained", "tracking", "wirechunk"} {
+	for _, name := range []string{"archive", "dedupid", "entryinfo", "flow", "gaps", "ident", "jobids", "keymap", "restoring", "retained", "tracking", "wirechunk"} {
 		pure = append(pure, "broker/queue/internal/"+name)
 	}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}

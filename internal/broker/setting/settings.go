@@ -307,9 +307,9 @@ var (
 		// The state machine validates policies, so a new kind of finding needs a new level in policy.CheckLevel.
 		Values: Values{Type: Keywords, Text: `a list of kinds of findings, such as ["no_consumers"]`, Words: []string{
 			"clients_refused", "consumer_rejecting", "consumers_not_acknowledging", "dead_letter_loop", "dead_letter_target_missing",
-			"dead_letters_accumulating", "dead_letters_pending", "deliveries_stalled", "fairness_limited", "leak_suspected", "link_failing",
-			"messages_discarded", "messages_skipped", "no_consumers", "publishes_refused", "queue_growing", "queue_paused", "redelivery_loop",
-			"stream_copy_unfinished", "unacked_limit_reached", "unique_jobs_blocked", "unroutable_messages",
+			"dead_letters_accumulating", "dead_letters_pending", "deduplication_shortened", "deliveries_stalled", "fairness_limited",
+			"leak_suspected", "link_failing", "messages_discarded", "messages_skipped", "no_consumers", "publishes_refused", "queue_growing",
+			"queue_paused", "redelivery_loop", "stream_copy_unfinished", "unacked_limit_reached", "unique_jobs_blocked", "unroutable_messages",
 		}},
 	})
 	_               = federation("federation-upstream", "one upstream", "an upstream's name")

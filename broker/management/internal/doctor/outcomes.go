@@ -48,6 +48,9 @@ func (f *Facts) outcomeFindings() (found, unproven []Finding) {
 		if q.Copying {
 			flows = append(flows, q.unfinishedCopy())
 		}
+		if q.WindowLimit > 0 {
+			flows = append(flows, q.shortenedWindow())
+		}
 	}
 	links, flows := linkFindings(f.Links, flows)
 	explainByTimeouts(flows, f.Refusals)

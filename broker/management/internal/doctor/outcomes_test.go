@@ -49,6 +49,7 @@ func TestOutcomeFindings(t *testing.T) {
 		"overtaken while reading":  {Facts{Refusals: []Refusal{refused(refusal.Delivery, refusal.Retention, "q", 1, 0)}}, "messages_skipped:retention"},
 		"overtaken while offline":  {Facts{Overtaken: []Overtaken{{Stream: "q", Missed: 368}}}, "messages_skipped:retention"},
 		"overtaken once more":      {Facts{Refusals: []Refusal{skipped}, Overtaken: behind}, "messages_skipped:retention"},
+		"a shortened window":       {Facts{Queues: []Queue{{Name: "q", WindowLimit: 100}}}, "deduplication_shortened"},
 		"an unfinished copy":       {Facts{Queues: []Queue{{Name: "q", Copying: true}}}, "stream_copy_unfinished"},
 		"one hung worker":          {Facts{Consumers: []Consumer{hung}}, "consumers_not_acknowledging"},
 		"all workers hang":         {Facts{Consumers: []Consumer{hung}, Queues: []Queue{stuck}}, "consumers_not_acknowledging"},

@@ -48,9 +48,10 @@ type Queue struct {
 	Oldest      time.Duration // age of the oldest message
 	Looping     uint64        // messages that were requeued at least LoopRequeues times
 	Paused      bool
-	Copying     bool // clients of the stream wait for warrenctl migrate
-	Parks       bool // messages are meant to wait without a consumer, as in a delay queue or an offline MQTT session
-	Unread      bool // the queue is exclusive, and its owner does not read it
+	Copying     bool   // clients of the stream wait for warrenctl migrate
+	Parks       bool   // messages are meant to wait without a consumer, as in a delay queue or an offline MQTT session
+	Unread      bool   // the queue is exclusive, and its owner does not read it
+	WindowLimit uint64 `json:",omitempty"` // see leader.Figures
 	Polling     *Polling
 	Jobs        Jobs `json:",omitzero"`
 	// DeadLettersOf is set for a dead-letter queue that was never consumed from. It names the queue in which the oldest message has failed.
@@ -64,7 +65,7 @@ type Queue struct {
 
 // Troubled reports whether the queue has a finding. It does not depend on the queue's clients, so they need to be gathered only if it does.
 func (q *Queue) Troubled() bool {
-	return q.Copying || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(nil)) > 0 || q.hoarded(0)
+	return q.Copying || q.WindowLimit > 0 || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(nil)) > 0 || q.hoarded(0)
 }
 
 // increase returns how much a counter has grown in the given number of seconds. A counter that was reset has not grown.
@@ -161,6 +162,13 @@ func (q *Queue) unfinishedCopy() Finding {
 	return q.finding("stream_copy_unfinished", "is not completely copied from another broker",
 		"Let warrenctl migrate finish, or run it again. To abandon the copy and use the stream as it is, run warrenctl finish_stream_copy.",
 		"Clients cannot get the stream's end, stored offsets or publishing IDs until the copy is finished.")
+}
+
+func (q *Queue) shortenedWindow() Finding {
+	return q.finding("deduplication_shortened", "forgets deduplication IDs early, so it may accept duplicates",
+		"Lower x-cache-size or x-cache-ttl for the queues with this finding and for their exchanges, or give the nodes more memory.",
+		fmt.Sprintf("It is limited to %d IDs, because its node or queue group is short of room for them. "+
+			"The queues with this finding have the most IDs, and so cause the shortage.", q.WindowLimit))
 }
 
 // flowFindings returns the most specific reason for the queue's backlog. It also reports the settings of job queues that hold the queue

@@ -1,4 +1,7 @@
-package queue
+// Package dedupid reads the deduplication ID from a message's stored properties. The result becomes part of the replicated state, so it must
+// be the same in every version. This code therefore avoids the AMQP codec, whose behavior may change. From level 4, it reads numbers
+// with package typed.
+package dedupid
 
 import (
 	"cmp"
@@ -6,77 +9,74 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/broker/typed"
+	"github.com/warrenmq/warren/internal/varint"
 )
-
-// This file extracts the deduplication ID from a message's stored properties. The result becomes part of the replicated state, so it must
-// be the same in every version. This code therefore avoids the AMQP codec, whose behavior may change. From level 4, it reads numbers
-// with package typed.
 
 const (
-	// DeduplicationHeader holds a message's deduplication ID, unless Deduplication.Header names another header.
-	DeduplicationHeader = "x-deduplication-header"
-	// ttlHeader replaces Deduplication.TTL for one message.
-	ttlHeader = "x-cache-ttl"
+	// Header holds a message's deduplication ID, unless the settings name another header.
+	Header = "x-deduplication-header"
+	// TTLHeader replaces the TTL of the settings for one message.
+	TTLHeader = "x-cache-ttl"
+	// MaxTTL is 30 days, in milliseconds.
+	MaxTTL = 30 * 24 * 60 * 60 * 1000
 )
 
-// digest is the first half of the SHA-256 hash of a deduplication ID.
-type digest [16]byte
+type reader struct{ varint.Reader }
 
-// messageID holds the parts of a message that deduplication uses.
-type messageID struct {
-	digest digest
-	ttl    uint32 // milliseconds; 0: use the window's TTL
-	found  bool
+func newReader(b []byte) reader { return reader{varint.NewStrictReader(b)} }
 
-	// former is the digest that the same value had below level 4, or zero if that digest is no different. A window may still hold it.
-	former digest
+// Digest is the first half of the SHA-256 hash of a deduplication ID.
+type Digest [16]byte
+
+// ID holds the parts of a message that deduplication uses.
+type ID struct {
+	Digest Digest
+	TTL    uint32 // milliseconds; 0: use the window's TTL
+	Found  bool
+
+	// Former is the digest that the same value had below level 4, or zero if that digest is no different. A window may still hold it.
+	Former Digest
 }
 
 // setID takes the ID from f, unless f is not a valid ID. From level 4, a whole number is the same ID as its decimal text.
-func (id *messageID) setID(f headerField, at uint64) {
-	id.digest, id.found = f.digest()
+func (id *ID) setID(f headerField, at uint64) {
+	id.Digest, id.Found = f.digest()
 	if at < level.Fourth {
 		return
 	}
 	var buffer [20]byte
 	if text, ok := f.typed().AppendID(buffer[:0]); ok {
-		id.former = id.digest
-		id.digest, _ = headerField{'S', text}.digest()
+		id.Former = id.Digest
+		id.Digest, _ = headerField{'S', text}.digest()
 	}
 }
 
-// in reports whether w holds the ID at the given time.
-func (id *messageID) in(w *window, now int64) bool {
-	return w.contains(id.digest, now) || (id.former != digest{} && w.contains(id.former, now))
-}
-
-// readMessageID reads the deduplication ID from the given header. It falls back to the message_id property.
-func readMessageID(properties []byte, header string, at uint64) (id messageID) {
-	header = cmp.Or(header, DeduplicationHeader)
+// Read reads the deduplication ID from the given header. It falls back to the message_id property.
+func Read(properties []byte, header string, at uint64) (id ID) {
+	header = cmp.Or(header, Header)
 	headers, property := splitProperties(properties)
 	for r := newReader(headers); r.Len() > 0; {
 		switch name, f := r.shortString(), r.headerField(); {
 		case r.Failed():
-		case !id.found && string(name) == header:
+		case !id.Found && string(name) == header:
 			id.setID(f, at)
-		case id.ttl == 0 && string(name) == ttlHeader:
-			id.ttl = f.ttl(at)
+		case id.TTL == 0 && string(name) == TTLHeader:
+			id.TTL = f.ttl(at)
 		}
 	}
-	if !id.found {
-		id.digest, id.found = headerField{'S', property}.digest()
+	if !id.Found {
+		id.Digest, id.Found = headerField{'S', property}.digest()
 	}
 	return id
 }
 
 // splitProperties extracts two parts of encoded AMQP properties: the header table's entries, and the message_id.
-func splitProperties(properties []byte) (headers, messageID []byte) {
+func splitProperties(properties []byte) (headers, property []byte) {
 	// Types of the properties up to message_id, in wire order: s = short string, t = table, o = octet.
 	const layout = "sstoossss"
 	r := newReader(properties)
@@ -89,12 +89,12 @@ func splitProperties(properties []byte) (headers, messageID []byte) {
 		case layout[i] == 'o':
 			r.Byte()
 		case i == len(layout)-1:
-			messageID = r.shortString()
+			property = r.shortString()
 		default:
 			r.shortString()
 		}
 	}
-	return headers, messageID
+	return headers, property
 }
 
 func (r *reader) shortString() []byte { return r.Take(uint64(r.Byte())) }
@@ -150,7 +150,7 @@ func (f headerField) integer() (n int64, ok bool) {
 
 // digest hashes a value and its type. Client libraries encode the same ID with different types, so all integer widths hash alike, as do
 // byte arrays and strings. It returns false for a void or empty value, which is not a valid ID.
-func (f headerField) digest() (d digest, ok bool) {
+func (f headerField) digest() (d Digest, ok bool) {
 	if len(f.value) == 0 {
 		return d, false
 	}
@@ -163,92 +163,56 @@ func (f headerField) digest() (d digest, ok bool) {
 	}
 	sum := sha256.Sum256(value)
 	sum[0] ^= kind
-	return digest(sum[:len(d)]), true
+	return Digest(sum[:len(d)]), true
 }
 
-// ttl reads a positive number of milliseconds, and caps it at MaxDeduplicationTTL. It returns 0 for anything else. Below level 4, it reads
+// ttl reads a positive number of milliseconds, and caps it at MaxTTL. It returns 0 for anything else. Below level 4, it reads
 // only integers, doubles and strings of digits.
 func (f headerField) ttl(at uint64) uint32 {
 	if ms, err := f.typed().Milliseconds(); at >= level.Fourth && err == nil {
-		return uint32(min(max(ms, 0), MaxDeduplicationTTL))
+		return uint32(min(max(ms, 0), MaxTTL))
 	}
 	n, _ := f.integer()
 	switch f.kind {
 	case 'd': // accept a double, because JavaScript and JSON clients have no integer type
 		if ms := math.Float64frombits(binary.BigEndian.Uint64(f.value)); ms > 0 {
-			n = int64(min(ms, MaxDeduplicationTTL))
+			n = int64(min(ms, MaxTTL))
 		}
 	case 'S':
 		for _, c := range f.value {
 			if c < '0' || c > '9' {
 				return 0
 			}
-			n = min(10*n+int64(c-'0'), MaxDeduplicationTTL)
+			n = min(10*n+int64(c-'0'), MaxTTL)
 		}
 	}
-	return uint32(min(max(n, 0), MaxDeduplicationTTL))
-}
-
-// ExtensionAMQP10 marks a message published over AMQP 1.0. It requires level 3. Package format10 encodes the value as:
-//
-//	form of the body u8, four lengths uv, annotations, properties, application properties, data prefix, footer
-//
-// The annotations are an encoded map. The properties and application properties are encoded sections.
-const ExtensionAMQP10 ExtensionTag = 7
-
-// AMQP10 splits the value of ExtensionAMQP10 into its five parts. An empty part is nil.
-func (e Extensions) AMQP10() (form uint8, parts [5][]byte, ok bool) {
-	value, ok := e.Get(ExtensionAMQP10)
-	if !ok {
-		return 0, parts, false
-	}
-	r := newReader(value)
-	form = r.Byte()
-	for i, size := range [...]uint64{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()} {
-		if size > 0 {
-			parts[i] = r.Take(size)
-		}
-	}
-	if r.Len() > 0 {
-		parts[4] = r.Rest()
-	}
-	return form, parts, !r.Failed()
-}
-
-// Without returns a copy of e with the given tag removed.
-func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
-	for r := newReader(e); r.Len() > 0; {
-		if t, value := r.extension(); t != tag && !r.Failed() {
-			others = others.Append(t, value)
-		}
-	}
-	return slices.Clip(others)
+	return uint32(min(max(n, 0), MaxTTL))
 }
 
 // The rest of this file reads deduplication IDs from AMQP 1.0 messages. Replicas on different versions must get the same results, so this
 // code avoids the AMQP codec, which may change. IDs are converted to AMQP 0-9-1 values, so that duplicates are detected
 // across the two protocols.
 
-// readMessageID10 reads the deduplication ID from the named annotation or application property. It falls back to the message-id property.
-func readMessageID10(parts *[5][]byte, header string, at uint64) (id messageID) {
-	header = cmp.Or(header, DeduplicationHeader)
+// Read10 reads the deduplication ID from the named annotation or application property. It falls back to the message-id property.
+func Read10(parts *[5][]byte, header string, at uint64) (id ID) {
+	header = cmp.Or(header, Header)
 	for i, entries := range [...]reader{elements10(parts[0]), elements10(parts[2])} {
 		for entries.Len() > 0 {
 			switch name, v := entries.value10(), entries.value10(); {
 			case entries.Failed():
-			case !id.found && string(name.data) == header && (i > 0 || strings.HasPrefix(header, "x-")):
+			case !id.Found && string(name.data) == header && (i > 0 || strings.HasPrefix(header, "x-")):
 				id.setID(v.fieldAt(at), at)
-			case id.ttl == 0 && string(name.data) == ttlHeader:
-				id.ttl = v.fieldAt(at).ttl(at)
+			case id.TTL == 0 && string(name.data) == TTLHeader:
+				id.TTL = v.fieldAt(at).ttl(at)
 			}
 		}
 	}
-	if properties := elements10(parts[1]); !id.found && properties.Len() > 0 {
+	if properties := elements10(parts[1]); !id.Found && properties.Len() > 0 {
 		f := properties.value10().field()
 		if n, ok := f.integer(); ok {
 			f = headerField{'S', strconv.AppendUint(nil, uint64(n), 10)}
 		}
-		id.digest, id.found = f.digest()
+		id.Digest, id.Found = f.digest()
 	}
 	return id
 }

@@ -1,0 +1,60 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// IDBytes is about how much memory a deduplication ID takes on each replica.
+const IDBytes = 75
+
+// hasWindowLimit is set in a snapshot's level if the limit of LimitWindows follows, as a uv.
+const hasWindowLimit = 1 << 35
+
+// LimitWindows limits the IDs in the deduplication windows of each queue of a group. A leader proposes it when memory is short, so that
+// the replicas need not agree on their memory. A queue above the limit forgets its oldest IDs with each publish or TrimWindows.
+type LimitWindows struct {
+	IDs uint64 // 0 removes the limit
+}
+
+func (LimitWindows) command() {}
+
+// Level returns the lowest level that supports the command.
+func (LimitWindows) Level() uint64 { return level.Seventh }
+
+// WindowLimit returns the limit of the latest LimitWindows.
+func WindowLimit(s *State) uint64 { return s.windowLimit }
+
+// WindowIDs returns the number of IDs in a queue's deduplication windows.
+func WindowIDs(q *Queue) uint64 { return q.DeduplicationIDs() - q.jobs.Len() }
+
+// idShare returns the number of IDs that a queue may hold although its group has reached MaxDeduplicationIDs.
+func idShare(s *State) uint64 {
+	if s.level < level.Seventh {
+		return 0
+	}
+	return MaxDeduplicationIDs / uint64(max(len(s.queues), 1))
+}
+
+// mustEvict reports whether the group's limit lets a queue with the given number of IDs in its windows add one only in place of another.
+func (m moment) mustEvict(ids uint64) bool {
+	return ids >= m.idShare && m.totals.DeduplicationIDs+ids >= MaxDeduplicationIDs
+}
+
+// shorten removes IDs from the longest window, if the windows exceed the limit together. Its bound lets it keep up with full batches.
+func (ws *windows) shorten(limit uint64) {
+	if limit == 0 || ws.ids <= limit {
+		return
+	}
+	w := slices.MaxFunc(ws.list, func(a, b *window) int { return cmp.Compare(a.len(), b.len()) })
+	w.peak = max(w.peak, int(w.len()))
+	for n := 0; n < 2*TrimLimit && ws.ids > limit && w.len() > guaranteedIDs; n++ {
+		w.removeOldest()
+		ws.ids--
+	}
+	if len(w.newest) <= w.peak/2 && (ws.ids == limit || len(ws.list) > 1) {
+		w.shrink()
+	}
+}

@@ -1,0 +1,66 @@
+package queue
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+func TestALimitedWindowKeepsItsNewestIDs(t *testing.T) {
+	const sent, limit = 3 * TrimLimit, 500
+	p := newIDPublisher(t, windowOf(time.Hour, 2*sent))
+	p.send(numbered(0, sent)...)
+	p.apply(LimitWindows{limit})
+	for p.apply(TrimWindows{Queue: 1})[0].Count > 0 {
+	}
+	q := p.state.Queue(1)
+	if WindowIDs(q) != limit || p.state.Totals().DeduplicationIDs != limit || q.windows.list[0].peak != limit {
+		t.Fatalf("%d IDs remain, in an index for %d", WindowIDs(q), q.windows.list[0].peak)
+	}
+	restored, err := RestoreState(p.state.AppendSnapshot(nil))
+	if err != nil || WindowLimit(restored) != limit || !bytes.Equal(restored.AppendSnapshot(nil), p.state.AppendSnapshot(nil)) {
+		t.Fatalf("the snapshot does not restore the limit: %v", err)
+	}
+	p.state = restored
+	p.send(numbered(sent-limit, sent+10)...)
+	p.apply(TrimWindows{Queue: 1})
+	if q = p.state.Queue(1); q.Duplicates() != limit || WindowIDs(q) != limit {
+		t.Errorf("%d duplicates were dropped, and the window has %d IDs", q.Duplicates(), WindowIDs(q))
+	}
+	p.apply(LimitWindows{})
+	if p.send(numbered(0, 10)...); WindowIDs(q) != limit+10 {
+		t.Errorf("without the limit, the window has %d IDs", WindowIDs(q))
+	}
+}
+
+func TestAQueueKeepsItsShareOfAFullGroup(t *testing.T) {
+	for _, unique := range []bool{false, true} {
+		for at, want := range map[uint64]uint64{level.Sixth: guaranteedIDs, level.Seventh: 500} {
+			settings := windowOf(time.Minute, 1000)
+			settings.Settings.UniqueJobs = unique
+			p := newIDPublisher(t, Level{at}, settings)
+			p.state.totals.DeduplicationIDs = MaxDeduplicationIDs
+			if p.send(numbered(0, 500)...); p.state.Queue(1).DeduplicationIDs() != want {
+				t.Errorf("level %d, unique jobs %t: the queue has %d IDs, want %d", at, unique, p.state.Queue(1).DeduplicationIDs(), want)
+			}
+		}
+	}
+}
+
+func TestTheLongestWindowOfALimitedQueueGivesWay(t *testing.T) {
+	p := newIDPublisher(t, windowOf(time.Hour, 10_000), LimitWindows{1000})
+	q := p.state.Queue(1)
+	p.send(numbered(0, 1000)...)
+	for i := range 300 {
+		q.windows.add(7, q.settings.Deduplication, messageID{Digest: digest{byte(i), byte(i >> 8)}}, p.now.UnixNano(), false)
+		q.windows.shorten(1000)
+	}
+	if own, other := q.windows.find(0).len(), q.windows.find(7).len(); own != 700 || other != 300 {
+		t.Errorf("the windows have %d and %d IDs", own, other)
+	}
+	if p.apply(Freeze{Epoch: 1, Frozen: true}); WindowLimit(p.state) != 0 {
+		t.Error("a frozen group keeps its limit")
+	}
+}
