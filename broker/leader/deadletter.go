@@ -62,12 +62,14 @@ type router struct {
 	inFlight *InFlightBytes
 }
 
-// send routes a message, and counts it as in flight until it has a final result.
+// send routes a message, and counts it as in flight until it has a result, or that result is overdue. An overdue message still
+// counts against the memory budget of its virtual host.
 func (r *router) send(s *queue.Settings, d Dead, done func(error)) {
 	size := int64(d.Message.PayloadSize())
 	r.inFlight.bytes.Add(size)
+	var released atomic.Bool
 	r.route(r.ctx, *s, d, func(err error) {
-		if _, overdue := errors.AsType[*Silent](err); !overdue {
+		if !released.Swap(true) {
 			r.inFlight.bytes.Add(-size)
 		}
 		done(err)

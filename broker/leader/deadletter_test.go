@@ -95,6 +95,31 @@ func TestDeadLettersInFlightAreBoundedPerNode(t *testing.T) {
 	})
 }
 
+func TestOverdueDeadLettersLeaveTheLimitOfTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := new(leader.InFlightBytes)
+		stuck, other := newRig(t, leader.Config{Underway: shared}), newRig(t, leader.Config{Underway: shared})
+		for _, r := range []*rig{stuck, other} {
+			r.configure(overflowingAt(0))
+			r.router.hold()
+		}
+		stuck.publish(strings.Repeat("m", 65<<20))
+		stuck.router.take()
+		for range 2 {
+			stuck.router.waits[0](&leader.Silent{Targets: []queue.ID{9}})
+		}
+		other.publish("1", "2", "3")
+		want(t, "beside an overdue message", other.router.take(), "q1:1 maxlen", "q1:2 maxlen", "q1:3 maxlen")
+		stuck.router.answer(nil)
+		stuck.router.take()
+		stuck.router.hold()
+		stuck.publish(strings.Repeat("m", 65<<20))
+		stuck.router.take()
+		other.publish("4")
+		want(t, "at the limit again", other.router.take())
+	})
+}
+
 // Failed messages are retried with backoff, and none is lost.
 func TestDeadLettersAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package leader_test
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -15,14 +16,22 @@ import (
 type coldLog struct {
 	leader.Log
 	repairedAt time.Time // time until which reads of cold messages report corruption
+	failure    error     // replaces that error
 }
 
 func (l *coldLog) Message(ref queue.Ref) (queue.Message, bool, error) {
 	m, _, err := l.Log.Message(ref)
 	if string(m.Body) == "cold" && time.Now().Before(l.repairedAt) {
-		return queue.Message{}, false, leader.ErrAwaitsRepair
+		return queue.Message{}, false, cmp.Or(l.failure, leader.ErrAwaitsRepair)
 	}
 	return m, string(m.Body) == "cold", err
+}
+
+func (l *coldLog) Encoded(ref queue.Ref) ([]byte, error) {
+	if _, _, err := l.Message(ref); err != nil {
+		return nil, err
+	}
+	return l.Log.Encoded(ref)
 }
 
 func TestALeaderCountsItsOwnReadsAndWritesByVHost(t *testing.T) {

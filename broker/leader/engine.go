@@ -85,7 +85,7 @@ func New(cfg Config) *Engine {
 	e.trackerEnv.Trimmed, e.trackerEnv.Closing = e.logOvertaken, cfg.Closing
 	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Now: now, Filters: cfg.Filters}
 	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router, Memory: cfg.Memory}
-	e.releaser = schedule.NewReleaser(e.loop, e.log, now, cfg.Releases, e.touched)
+	e.releaser = schedule.NewReleaser(e.loop, e.log, e.store, now, cfg.Releases, e.touched)
 	e.txs = txn.Manager{Loop: e.loop, Log: e.log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}
 	e.stats = statistics{log: e.log, queues: e.queues}
 	if cfg.VHosts != nil {

@@ -1,9 +1,9 @@
 package leader
 
 import (
-	"errors"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/store"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -52,21 +52,15 @@ func (q *queueRuntime) CountRead() {
 
 // ErrAwaitsRepair means that a message is corrupt and the log is trying to repair it. Log.Message returns this error wrapped. Other
 // messages remain readable.
-var ErrAwaitsRepair = errors.New("the message is waiting for a repair")
+var ErrAwaitsRepair = store.ErrAwaitsRepair
 
-// repairRetry is the delay before retrying a read that failed with ErrAwaitsRepair.
-const repairRetry = time.Second
-
-// Unreadable handles a failed read of a consumer's next message. The message is never skipped, because another
-// replica may have an intact copy. ErrAwaitsRepair pauses only this queue. Any other error stops the engine.
+// Unreadable handles a failed read of a consumer's next message. The message is never skipped, because another replica may have an intact
+// copy, so this queue waits.
 func (q *queueRuntime) Unreadable(seq uint64, err error) {
 	if isFetching(err) {
 		q.ScheduleIn(fetchRetry)
 		return
 	}
-	if errors.Is(err, ErrAwaitsRepair) {
-		q.ScheduleIn(repairRetry)
-		return
-	}
-	q.e.store.Fail(err, "queue", q.id, "seq", seq)
+	q.e.store.Report(err, "queue", q.id, "seq", seq)
+	q.ScheduleIn(store.ReadRetry)
 }

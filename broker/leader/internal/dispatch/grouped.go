@@ -35,6 +35,7 @@ type grouped struct {
 	horizon  uint64    // with priorities, scan up to this sequence number before choosing, since a later message may rank higher
 	dropping int       // number of uncommitted expirations and drops; see awaitsCommit
 	warned   time.Time // when warnOfRankedKeys last logged
+	unkeyed  []uint64  // held messages whose keys could not be read; nothing is delivered meanwhile
 	starving bool      // in the last pass, a consumer had credit but no message was available to it
 
 	// These fields are valid during one pass.
@@ -52,10 +53,9 @@ func newGrouped(q *Queue) *grouped {
 		source: q.settings.GroupKey, seed: maphash.MakeSeed(),
 	}
 	for it := range q.msgs.Delivered() {
-		if id, ok := g.readKey(&it); ok {
-			g.hold(g.state(id), it.Seq, g.owner(q.msgs.HolderOf(it.Seq)), time.Now())
-		}
+		g.unkeyed = append(g.unkeyed, it.Seq)
 	}
+	g.readHeldKeys()
 	for c := range q.consumers.all() {
 		g.wake(c)
 	}
@@ -122,8 +122,8 @@ func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
 // readKey reads a message to find its key.
 func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	m, fromDisk, err := g.q.env.Store.Message(it)
-	if err != nil { // stop the engine: without the key, order cannot be kept, and the callers cannot wait for the log to be repaired
-		g.q.env.Store.Fail(err, "queue", g.q.id, "seq", it.Seq)
+	if err != nil {
+		g.q.host.Unreadable(it.Seq, err)
 		return 0, false
 	}
 	if fromDisk {
@@ -132,12 +132,35 @@ func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	return g.keyOf(it.Seq, &m), true
 }
 
+// readHeldKeys gives the keys of the messages in g.unkeyed to their consumers, and reports whether that list is empty now.
+func (g *grouped) readHeldKeys() bool {
+	for q := g.q; len(g.unkeyed) > 0; g.unkeyed = g.unkeyed[1:] {
+		it, live := q.env.Store.Lookup(q.id, g.unkeyed[0])
+		if !live || !q.msgs.IsUnacked(it.Seq) {
+			if live && q.msgs.Ending(it.Seq) { // a key stays with its consumer until the settlement is committed
+				return false
+			}
+			continue
+		}
+		id, ok := g.readKey(&it)
+		if !ok {
+			return false
+		}
+		if g.held[it.Seq] == nil {
+			g.hold(g.state(id), it.Seq, g.owner(q.msgs.HolderOf(it.Seq)), time.Now())
+		}
+	}
+	g.unkeyed = nil
+	return true
+}
+
 // Claiming is called when a reconnecting edge reports that its consumer still holds a message, and gives that consumer the message's key.
 // If the takeover has ended and another consumer owns the key, it returns false. The message then stays ready for redelivery.
 func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
 	id, ok := g.readKey(&it)
 	if !ok {
-		return false
+		g.unkeyed = append(g.unkeyed, it.Seq)
+		return true
 	}
 	k := g.state(id)
 	if g.q.host.Serving() && k.held > 0 && k.owner != g.owner(by) {
@@ -187,7 +210,7 @@ func (g *grouped) Committed(s *control.Settlement) {
 	for seq := range seqs.All(s.Ranges) {
 		g.release(seq)
 	}
-	if g.parked > 0 {
+	if g.parked > 0 || len(g.unkeyed) > 0 {
 		g.q.host.Schedule()
 	}
 }

@@ -64,7 +64,7 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 // returns nil if there is no such message or the pass must end first. For a basic.get, getter is the only taker. Otherwise it is nil.
 func (g *grouped) next(getter *keyOwner, d *Delivery) *keyOwner {
 	q := g.q
-	g.unreadable = false
+	g.unreadable = !g.readHeldKeys()
 	for q.env.Loop.Err() == nil && !g.unreadable && !q.awaitsEdge {
 		if g.budget.spent() {
 			q.continueScan()

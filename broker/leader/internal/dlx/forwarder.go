@@ -95,6 +95,7 @@ type Forwarder struct {
 	blocked     blockedTargets              // targets with a retry queue; only that queue may send to them
 	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
 	warned      time.Time                   // when a failure was last logged
+	readAgain   time.Time                   // when an unreadable message is read again, or zero; the others wait for it
 	former      *queue.Settings             // the settings before the dead-letter exchange was removed, or nil
 	sent        map[uint64][]queue.ID       // by message number, the targets that have confirmed it; excludes messages in retry queues
 	inherited   backlog                     // confirmations from before a move; a message is removed when this leader first sends it
@@ -167,13 +168,18 @@ func (f *Forwarder) Forward() {
 	if f.pause != nil && f.pause.Err() == nil {
 		return
 	}
+	if !f.readAgain.IsZero() && time.Now().Before(f.readAgain) {
+		f.host.ScheduleBy(f.readAgain)
+	} else {
+		f.readAgain = time.Time{}
+	}
 	f.sendWaiting()
 	if f.pending == 0 {
 		return
 	}
 	f.sendAgain()
 	f.sendParked()
-	for f.hasCapacity() && !f.nodeLimitReached() && f.retryQueueBytes() < maxRetryQueueBytes {
+	for f.hasCapacity() && !f.mustWait() && f.retryQueueBytes() < maxRetryQueueBytes {
 		var list []queue.DeadLetter
 		f.env.Store.With(f.id, func(sq *queue.Queue) {
 			list = sq.DeadLetters(f.after, min(64, maxInFlight-f.inFlight-len(f.failing)))
@@ -182,7 +188,7 @@ func (f *Forwarder) Forward() {
 			return
 		}
 		for i := range list {
-			if !f.hasCapacity() || f.nodeLimitReached() {
+			if !f.hasCapacity() || f.mustWait() {
 				return
 			}
 			f.after = list[i].Number
@@ -197,10 +203,10 @@ func (f *Forwarder) hasCapacity() bool {
 	return f.inFlight+len(f.failing) < maxInFlight && f.bytes < MaxBytesInFlight
 }
 
-// nodeLimitReached reports whether the memory budget or the node-wide limit makes a queue wait before it sends its next
+// mustWait reports whether the memory budget, the node-wide limit or an unreadable message makes a queue wait before it sends its next
 // dead-lettered message.
-func (f *Forwarder) nodeLimitReached() bool {
-	return f.memory.waiting != nil || (f.inFlight > 0 && f.env.Router.Saturated())
+func (f *Forwarder) mustWait() bool {
+	return f.memory.waiting != nil || (f.inFlight > 0 && f.env.Router.Saturated()) || !f.readAgain.IsZero()
 }
 
 // sendAgain resends the failed dead-lettered messages whose backoff has elapsed.
@@ -219,7 +225,7 @@ func (f *Forwarder) sendAgain() {
 	clear(f.failing[len(waiting):])
 	f.failing = waiting
 	for i, m := range due {
-		if f.nodeLimitReached() {
+		if f.mustWait() {
 			f.failing = append(f.failing, due[i:]...)
 			return
 		}
@@ -263,8 +269,16 @@ func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	}
 	msg, _, err := f.env.Store.Message(&m.Item)
 	if err != nil {
-		f.env.Loop.Logger.Error("cannot read a dead-lettered message from the log", "queue", f.id, "number", m.Number, "error", err)
-		f.env.Loop.Fail(err)
+		f.env.Store.Report(err, "queue", f.id, "dead_letter", m.Number)
+		f.readAgain = time.Now().Add(store.ReadRetry)
+		if from := f.retryQueues[retrying]; from != nil {
+			from.inFlight--
+			from.add(m.Number, m.safe)
+			delete(f.sent, m.Number)
+		} else {
+			f.failing = append(f.failing, m) // it is due at once
+		}
+		f.host.ScheduleBy(f.readAgain)
 		return false
 	}
 	m.hops, m.aside = msg.Hops, false

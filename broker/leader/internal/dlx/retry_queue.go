@@ -64,7 +64,7 @@ func (f *Forwarder) sendParked() {
 			f.host.ScheduleBy(rq.due)
 			continue
 		}
-		for rq.inFlight < rq.allowed && !rq.empty() && f.hasCapacity() && !f.nodeLimitReached() {
+		for rq.inFlight < rq.allowed && !rq.empty() && f.hasCapacity() && !f.mustWait() {
 			number, safe := rq.take()
 			dead, ok := f.Lookup(number)
 			if !ok {

@@ -28,6 +28,7 @@ const (
 type Releaser struct {
 	loop     *loop.Loop
 	log      store.Log
+	store    *store.Reader
 	now      func() time.Time // the cluster time
 	stats    *stats.Releases
 	restores restoreHolds
@@ -40,13 +41,13 @@ type Releaser struct {
 
 // NewReleaser returns the Releaser of an engine. A restore holds back a queue's due messages. If the restore makes no progress for
 // RestorePatience, the Releaser stops waiting and calls wake for that queue.
-func NewReleaser(l *loop.Loop, log store.Log, now func() time.Time, counts *stats.Releases, wake func(queue.ID)) *Releaser {
-	return &Releaser{loop: l, log: log, now: now, stats: counts, restores: restoreHolds{loop: l, wake: wake}}
+func NewReleaser(l *loop.Loop, log store.Log, reader *store.Reader, now func() time.Time, counts *stats.Releases, wake func(queue.ID)) *Releaser {
+	return &Releaser{loop: l, log: log, store: reader, now: now, stats: counts, restores: restoreHolds{loop: l, wake: wake}}
 }
 
 type dueTimer struct {
 	loop.Timer
-	fired bool // the queue is in Releaser.due
+	fired bool // the queue is in Releaser.due, or returns there to read a message again
 }
 
 // Watch sets the timer for a queue's next due time. The caller holds the state's lock.
@@ -95,8 +96,8 @@ func (r *Releaser) ReleaseDue() {
 	r.loop.Go(func() {
 		b := releaseBatch{log: r.log, now: r.now, stalled: stalled, readUntil: time.Now().Add(releaseReadTime)}
 		done := func(answers []queue.Result, err error) { r.loop.Post(func() { r.released(&b, answers, err) }) }
-		if err := b.fill(due); err != nil || len(b.commands) == 0 {
-			done(nil, err)
+		if b.fill(due); len(b.commands) == 0 {
+			done(nil, nil)
 			return
 		}
 		r.log.Propose(queue.EncodeMixed(b.messages.SealCarried(), b.commands...), done)
@@ -116,6 +117,11 @@ func (r *Releaser) released(b *releaseBatch, answers []queue.Result, err error) 
 	r.due = r.due[b.queues:]
 	r.log.Locked(func(s *queue.State) {
 		for _, id := range served {
+			if err := b.unreadable[id]; err != nil {
+				r.store.Report(err, "queue", id)
+				r.loop.At(&r.timers[id].Timer, time.Now().Add(store.ReadRetry))
+				continue
+			}
 			delete(r.timers, id)
 			if sq := s.Queue(id); sq != nil {
 				r.Watch(sq)
@@ -141,20 +147,18 @@ type releaseBatch struct {
 	dues     [][]int64 // the due times of each command's messages
 	queues   int       // number of queues processed so far
 	full     bool
+
+	unreadable map[queue.ID]error // the queues whose next due message cannot be read
 }
 
-func (b *releaseBatch) fill(queues []queue.ID) error {
-	for _, id := range queues {
-		b.queues++
-		if err := b.add(id); err != nil || b.full {
-			return err
-		}
+func (b *releaseBatch) fill(queues []queue.ID) {
+	for ; b.queues < len(queues) && !b.full; b.queues++ {
+		b.add(queues[b.queues])
 	}
-	return nil
 }
 
 // add copies a queue's due messages into the batch, in order, until the batch is full.
-func (b *releaseBatch) add(id queue.ID) error {
+func (b *releaseBatch) add(id queue.ID) {
 	var items []queue.ScheduledItem
 	keepDue := false
 	source := Source{Log: b.log, Queue: id}
@@ -169,7 +173,8 @@ func (b *releaseBatch) add(id queue.ID) error {
 	for _, it := range items {
 		m, ok, err := source.Read(it)
 		if err != nil {
-			return err
+			xmaps.Put(&b.unreadable, id, err)
+			break
 		}
 		if !ok {
 			continue
@@ -187,7 +192,6 @@ func (b *releaseBatch) add(id queue.ID) error {
 	if len(dues) > 0 {
 		b.commands, b.dues = append(b.commands, queue.Release{Copies: copies}), append(b.dues, dues)
 	}
-	return nil
 }
 
 // ttlAtRelease returns the TTL for the released copy of m. A TTL starts at the release, so it is shortened if the message would outlive

@@ -2,7 +2,10 @@
 package store
 
 import (
+	"errors"
 	"iter"
+	"log/slog"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/streamentry"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
@@ -24,9 +27,10 @@ type Reader struct {
 	// Seen is the last entry of the newest state that the engine has read. It includes every message that the engine knows.
 	Seen lineage.Point
 
-	log    Log
-	loop   *loop.Loop
-	locked func(*queue.State) // the run method, bound once to avoid allocations
+	log      Log
+	logger   *slog.Logger
+	reported time.Time
+	locked   func(*queue.State) // the run method, bound once to avoid allocations
 
 	queue queue.ID
 	visit func(*queue.Queue) // nil for Lookup and After
@@ -39,9 +43,9 @@ type Reader struct {
 	messages, averageBytes int
 }
 
-// NewReader returns a Reader that reports fatal read errors to l.
+// NewReader returns a Reader that reports read errors to the logger of l.
 func NewReader(log Log, l *loop.Loop) *Reader {
-	r := &Reader{log: log, loop: l}
+	r := &Reader{log: log, logger: l.Logger}
 	r.locked = r.run
 	r.measure = func(sq *queue.Queue) { r.messages, r.averageBytes = sq.RunAt(r.seq) }
 	return r
@@ -129,17 +133,28 @@ func (r *Reader) Open(id queue.ID, m *queue.Message, opener *streamentry.Opener)
 	opener.Open(m, name)
 }
 
-// BodySize returns the length of a message's body. A read error stops the engine.
-func (r *Reader) BodySize(ref queue.Ref) int {
-	m, _, err := r.log.Message(ref)
-	if err != nil {
-		r.Fail(err, "entry", ref.Index)
+// BodySize returns the length of a message's body. For an unreadable message, it returns queue.StoredSize.
+func (r *Reader) BodySize(id queue.ID, it *queue.Item) int {
+	m, _, err := r.log.Message(it.Ref)
+	if err == nil {
+		return len(m.Body)
 	}
-	return len(m.Body)
+	size, seq := 0, it.Seq
+	r.Report(err, "queue", id, "seq", seq)
+	r.With(id, func(sq *queue.Queue) { size = queue.StoredSize(sq, seq) })
+	return size
 }
 
-// Fail logs a read error with the given attributes and stops the engine. A replica with a readable copy can then take over.
-func (r *Reader) Fail(err error, attrs ...any) {
-	r.loop.Logger.Error("cannot read a message from the log", append(attrs, "error", err)...)
-	r.loop.Fail(err)
+// ErrAwaitsRepair is leader.ErrAwaitsRepair.
+var ErrAwaitsRepair = errors.New("the message is waiting for a repair")
+
+// ReadRetry is the delay before a failed read is repeated. A read error never stops the engine, which also serves other queues.
+const ReadRetry = time.Second
+
+// Report logs a read error with the given attributes, at most once a minute. The log itself reports a message that awaits a repair.
+func (r *Reader) Report(err error, attrs ...any) {
+	if !errors.Is(err, ErrAwaitsRepair) && time.Since(r.reported) >= time.Minute {
+		r.reported = time.Now()
+		r.logger.Error("cannot read a message from the log", append(attrs, "error", err)...)
+	}
 }

@@ -103,11 +103,11 @@ func (q *Queue) ReportUnacked() {
 }
 
 // sizeIfLimited reads a message's body size only if the queue has a byte limit.
-func (q *Queue) sizeIfLimited(ref queue.Ref) int {
+func (q *Queue) sizeIfLimited(it *queue.Item) int {
 	if !q.settings.MaxLengthBytes.Set {
 		return control.UnknownBytes
 	}
-	size := q.env.Store.BodySize(ref)
+	size := q.env.Store.BodySize(q.id, it)
 	q.ChargeRead(size)
 	return size
 }
@@ -119,7 +119,7 @@ func (q *Queue) readUnackedSizes() {
 			continue
 		}
 		if it, ok := q.env.Store.Lookup(q.id, seq); ok {
-			h.bytes = q.env.Store.BodySize(it.Ref)
+			h.bytes = q.env.Store.BodySize(q.id, &it)
 			q.unacked.Set(seq, h)
 			q.unackedBytes += uint64(h.bytes)
 		}

@@ -130,7 +130,7 @@ func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
 
 // discard removes a ready message without delivering it.
 func (q *Queue) discard(f control.Fate, it queue.Item) {
-	bytes := q.sizeIfLimited(it.Ref)
+	bytes := q.sizeIfLimited(&it)
 	q.observer.Discarding(f, it)
 	q.end(f, it.Seq, bytes)
 }

@@ -68,7 +68,7 @@ func (q *Queue) Claim(by *Holder, span Span) {
 			continue
 		}
 		if q.observer.Claiming(by, it) {
-			q.addUnacked(it.Seq, unackedMessage{holder: by, bytes: q.sizeIfLimited(it.Ref), returned: span.Returned, priority: it.Priority, claimed: true})
+			q.addUnacked(it.Seq, unackedMessage{holder: by, bytes: q.sizeIfLimited(&it), returned: span.Returned, priority: it.Priority, claimed: true})
 		}
 	}
 }

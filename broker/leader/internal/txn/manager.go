@@ -163,8 +163,8 @@ func (m *Manager) preparedMessages(id queue.TxID) ([]byte, error) {
 				err = b.AddEncoded(s.Queues, encoded)
 			}
 			if err != nil {
-				m.Store.Fail(err, "entry", p.Index)
-				return nil, err
+				m.Store.Report(err, "entry", p.Index)
+				return nil, err // the part stays prepared, and its coordinator or the recovery tries again
 			}
 		}
 	}

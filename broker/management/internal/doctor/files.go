@@ -46,7 +46,7 @@ var entryConditions = map[string]string{
 // explainEntries describes the log entries of one queue. The list is empty if the caller may not see the queue.
 func explainEntries(f *Finding, entries []health.UnavailableFile) {
 	f.Severity = Critical
-	f.Evidence = []string{"Consumers wait when they reach these messages. The other queues of the queue group may be interrupted too."}
+	f.Evidence = []string{"Consumers wait when they reach these messages. So do the queue's dead-lettering and scheduled messages."}
 	f.Remedy = "Check the replicas' disks. Warren reads every copy again each second. " +
 		"To continue without the messages, run warrenctl give_up_messages with the queue's name. It needs --force."
 	addFiles(f, entries, func(entry *health.UnavailableFile) string {
