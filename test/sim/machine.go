@@ -99,7 +99,9 @@ func (m *Machine) Start() {
 	m.c.running.Go(func() {
 		defer close(p.ended) // last, because Start does nothing while the machine still has this process
 		p.err = node.Run(ctx, m.config(p))
-		if m.c.exitsExpected && (p.err == nil || errors.Is(p.err, meta.ErrForgotten)) {
+		// A forced boot stops a node whose queues may have no majority, so that it cannot commit its clients' last settlements.
+		unsettled := p.err != nil && strings.HasPrefix(p.err.Error(), "some messages will be delivered again")
+		if m.c.exitsExpected && (p.err == nil || unsettled || errors.Is(p.err, meta.ErrForgotten)) {
 			m.c.logger.Info("-- process ends", "node", m.Name, "error", p.err)
 		} else if !p.exitExpected.Load() {
 			m.c.failure("%s: the process ended by itself: %v", m.Name, p.err)
