@@ -3,11 +3,15 @@
 package sim
 
 import (
+	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cmd/node"
 )
 
 // publishIDs publishes messages whose body is their message_id.
@@ -171,5 +175,45 @@ func TestDeduplicatingExchangeAffectsOnlyMessagesRoutedThroughIt(t *testing.T) {
 		time.Sleep(time.Second)
 		p.publishIDs("", "all", nil, "c", "c")
 		p.expectStored(m, "all", "a a b c")
+	})
+}
+
+// With 64 MiB, the windows have room for about 450,000 IDs.
+func TestTheLargestDeduplicationWindowsGiveWayToMemory(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		s := c.Publisher("publisher", m)
+		s.Must(&wire.QueueDeclare{Queue: "payments", Durable: true, Arguments: wire.Table{"x-message-deduplication": true}},
+			&wire.ExchangeDeclare{Exchange: "events", Type: "fanout", Arguments: wire.Table{"x-message-deduplication": true, "x-cache-ttl": int32(60_000)}})
+		for i := range 100 {
+			name := fmt.Sprint("subscriber", i)
+			s.Must(&wire.QueueDeclare{Queue: name, Durable: true}, &wire.QueueBind{Exchange: "events", Queue: name})
+		}
+		ids := make([]string, 5000)
+		for i := range ids {
+			ids[i] = fmt.Sprint(i)
+		}
+		s.publishIDs("", "payments", nil, ids[:1000]...)
+		s.publishIDs("events", "", nil, ids...)
+		s.AwaitConfirms(time.Minute)
+		time.Sleep(15 * time.Second)
+		s.publishIDs("", "payments", nil, ids[:1000]...)
+		s.AwaitConfirms(time.Minute)
+		if small, large := s.windowStats(m, "payments"), s.windowStats(m, "subscriber0"); small != (windowStats{1000, 1000}) || large.IDs > 4500 {
+			t.Errorf("the small window reports %+v, and a large one %+v", small, large)
+		}
+		doctor := func() string { return string(restoreNode{m: m}.must(t, "GET", "/api/warren/stuck", "")) }
+		if report := doctor(); !strings.Contains(report, "deduplication_shortened") || strings.Contains(report, `payments\" in virtual host \"/\" forgets`) {
+			t.Errorf("doctor reports %s", report)
+		}
+		if !strings.Contains(c.log.String(), "deduplication window shortened") {
+			t.Error("no shortened window was logged")
+		}
+		time.Sleep(2 * time.Minute)
+		if report := doctor(); strings.Contains(report, "deduplication_shortened") {
+			t.Errorf("after the IDs have expired, doctor reports %s", report)
+		}
+	}, func(c *Cluster) {
+		c.configure = func(cfg *node.Config) { cfg.Watermark = alarm.Limit{Bytes: 128 << 20} }
 	})
 }
