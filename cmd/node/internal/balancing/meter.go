@@ -58,7 +58,6 @@ type reading struct {
 	engine            *leader.Engine
 	at                time.Time
 	applying, serving time.Duration
-	backlogged        time.Duration
 	messages          map[uint64]float64 // by queue ID; nil if the group was quiet
 }
 
@@ -70,7 +69,7 @@ func (m *Meter) read() map[uint64]reading {
 	all := make(map[uint64]reading)
 	for id, engine := range m.Engines() {
 		if replica, hosted := m.Replica(id); hosted && id != cluster.TransientGroup {
-			all[id] = reading{engine: engine, at: time.Now(), applying: replica.ApplyTime(), serving: engine.BusyTime(), backlogged: replica.Stats().Backlogged}
+			all[id] = reading{engine: engine, at: time.Now(), applying: replica.ApplyTime(), serving: engine.BusyTime()}
 		}
 	}
 	return all
@@ -101,8 +100,7 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 			continue
 		}
 		report := &nodepb.GroupLoadReport{Group: id, Busy: max(now.applying-before.applying, now.serving-before.serving).Seconds() / elapsed}
-		backlogged := (now.backlogged - before.backlogged).Seconds() / elapsed
-		if max(report.Busy, backlogged) >= plan.Quiet || m.MessageCost > 0 {
+		if report.Busy >= plan.Quiet || m.MessageCost > 0 {
 			var err error
 			if now.messages, err = byQueue(ctx, now.engine, messages); err != nil {
 				m.Logger.Debug("cannot measure the queues of a group", "group", id, "error", err)
@@ -114,7 +112,7 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 			}
 			all[id] = now
 		}
-		report.Burdens = plan.Burdens(id, max(report.Busy, backlogged), report.Shares, m.sizes(ctx, id, now.engine))
+		report.Burdens = plan.Burdens(id, m.sizes(ctx, id, now.engine))
 		reply.Groups = append(reply.Groups, report)
 	}
 	m.mu.Lock()

@@ -6,22 +6,13 @@ import (
 	"slices"
 )
 
-const (
-	// LargeBacklog is the size from which a queue leaves a shared group. A replica that lacks it delays all queues of the group.
-	LargeBacklog = 1 << 30
-	// dominant is the share of a group's messages from which one queue counts as the cause of the group's saturation.
-	dominant = 0.9
-)
+// LargeBacklog is the size from which a queue leaves a shared group. A replica that lacks it delays all queues of the group.
+const LargeBacklog = 1 << 30
 
-// Burdens returns the reason for each queue of a group that burdens the others. saturation is the share of the time in which the group
-// was busy or had a backlog of entries. shares and bytes describe its queues. topology.QueueMove.Separated knows the reasons' first words.
-func Burdens(group uint64, saturation float64, shares, bytes map[uint64]float64) map[uint64]string {
+// Burdens returns the reason for each queue of a group that burdens the others, given their sizes. topology.QueueMove.Separated knows the
+// reason's first words.
+func Burdens(group uint64, bytes map[uint64]float64) map[uint64]string {
 	reasons := make(map[uint64]string)
-	for id, share := range shares {
-		if saturation >= busyGroup && share >= dominant {
-			reasons[id] = fmt.Sprintf("queue group %d stays saturated, and the queue has %d%% of its traffic", group, percent(share))
-		}
-	}
 	for id, size := range bytes {
 		if size >= LargeBacklog {
 			reasons[id] = fmt.Sprintf("queue group %d has other queues, and the queue holds %.1f GiB", group, size/(1<<30))

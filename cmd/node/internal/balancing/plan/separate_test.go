@@ -1,25 +1,16 @@
 package plan
 
 import (
-	"maps"
 	"slices"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-func TestBurdensAreLargeBacklogsAndTheCauseOfASaturation(t *testing.T) {
-	bytes := map[uint64]float64{1: LargeBacklog - 1, 2: LargeBacklog}
-	for saturation, want := range map[float64][]uint64{0.5: {2}, 0.9: {1, 2}} {
-		got := Burdens(7, saturation, map[uint64]float64{1: 0.95, 3: 0.05}, bytes)
-		if !slices.Equal(slices.Sorted(maps.Keys(got)), want) {
-			t.Errorf("at a saturation of %v: %v", saturation, got)
-		}
-		for _, reason := range got {
-			if !(topology.QueueMove{Reason: reason}).Separated() {
-				t.Errorf("new queues would join a queue that has moved because %s", reason)
-			}
-		}
+func TestALargeBacklogIsABurden(t *testing.T) {
+	got := Burdens(7, map[uint64]float64{1: LargeBacklog - 1, 2: LargeBacklog})
+	if len(got) != 1 || !(topology.QueueMove{Reason: got[2]}).Separated() {
+		t.Errorf("the burdens are %v", got)
 	}
 }
 
