@@ -48,7 +48,8 @@ type Config struct {
 // Drainer implements maintenance mode.
 type Drainer struct {
 	cfg           Config
-	importPending atomic.Bool // set while the definitions import is deferred until Revive; see StayInMaintenance
+	importPending atomic.Bool  // set while the definitions import is deferred until Revive; see StayInMaintenance
+	changing      atomic.Int32 // the calls that are changing the mode
 }
 
 // New returns a Drainer.
@@ -57,6 +58,7 @@ func New(cfg Config) *Drainer { return &Drainer{cfg: cfg} }
 // Drain puts the node into maintenance mode until Revive or a restart. The node closes its client connections, refuses new connections and
 // leads no group. It keeps its replicas but gets no new replicas.
 func (d *Drainer) Drain(ctx context.Context) error {
+	defer d.change()()
 	d.cfg.Logger.Warn("this node is being put into maintenance (drain) mode")
 	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
 		return err
@@ -74,6 +76,7 @@ func (d *Drainer) Drain(ctx context.Context) error {
 
 // Revive takes the node out of maintenance. It fails while the node is being removed.
 func (d *Drainer) Revive(ctx context.Context) error {
+	defer d.change()()
 	if self, _ := d.cfg.Meta.Node(d.cfg.View.Self().Node); self.Retiring {
 		return errRetiring
 	}
@@ -94,12 +97,32 @@ func (d *Drainer) Revive(ctx context.Context) error {
 // StayInMaintenance puts a node back into maintenance mode after a reset, so that the operator's earlier stop_app stays in effect. It
 // defers the definitions import until Revive, because imported definitions would keep the node from joining a cluster.
 func (d *Drainer) StayInMaintenance(ctx context.Context) error {
+	defer d.change()()
 	d.importPending.Store(true)
 	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
 		d.cfg.Logger.Warn("cannot notify the other nodes that this node is in maintenance mode", "error", err)
 	}
 	d.cfg.Ineligible.Set(nodestate.Maintenance, true)
 	return d.cfg.Endpoints.Suspend()
+}
+
+func (d *Drainer) change() (end func()) {
+	d.changing.Add(1)
+	return func() { d.changing.Add(-1) }
+}
+
+// announce corrects the meta group's record of this node's mode, which a command without a majority can leave behind. A node that is
+// recorded as drained gets no replicas.
+func (d *Drainer) announce(ctx context.Context) {
+	process, drained := d.cfg.View.Self(), d.cfg.Ineligible.Is(nodestate.Maintenance)
+	if self, _ := d.cfg.Meta.Node(process.Node); self.Epoch != process.Epoch || self.Drained == drained || self.Retiring || d.changing.Load() > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maintenanceEvery)
+	defer cancel()
+	if err := d.cfg.Meta.Maintain(ctx, drained); err != nil {
+		d.cfg.Logger.Debug("cannot record this node's maintenance mode; will retry", "error", err)
+	}
 }
 
 // withdraw closes all client connections and transfers all leadership.
@@ -129,6 +152,7 @@ func (d *Drainer) Run(ctx context.Context) error {
 		case d.cfg.View.Slow(d.cfg.View.Self().Node) && !d.cfg.DiskStalled():
 			d.transferFromSlowNode(ctx)
 		}
+		d.announce(ctx)
 	}
 	return nil
 }
