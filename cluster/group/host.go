@@ -493,7 +493,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	}
 	g.transport.Live(epoch.Number)
 	g.transport.SetRecoveryStamp(epoch.Stamp)
-	g.transport.Carry(&snapshotPayload{group: g})
+	g.transport.Carry(&snapshotPayload{group: g, storing: make(chan struct{}, 1)})
 	g.transport.OnExpel(g.removeReplica)
 	g.transport.OnStepDown(g.stepDown)
 	snapshotFailed := func(err error) {

@@ -28,7 +28,8 @@ type snapshotPayload struct {
 	number   int             // identifies the incoming transfer
 	progress payloadProgress // of the incoming transfer
 
-	storing sync.Mutex // orders the writes of progress to the stable store; taken before mu
+	// storing orders the writes of progress to the stable store, and is taken before mu. Virtual time would stop at a mutex.
+	storing chan struct{}
 }
 
 var _ optional.Resumer[peer.BodySink] = (*snapshotPayload)(nil)
@@ -118,8 +119,8 @@ func (b *snapshotPayload) Resume(term uint64) peer.BodySink {
 // begin starts a transfer. It keeps the progress of the previous transfer if "continues" accepts the term of that transfer.
 func (b *snapshotPayload) begin(term uint64, continues func(earlier uint64) bool) *payloadSink {
 	g := b.group
-	b.storing.Lock()
-	defer b.storing.Unlock()
+	b.storing <- struct{}{}
+	defer func() { <-b.storing }()
 	progress, err := loadPayloadProgress(g.stable)
 	wiped := !g.entries.Adopted() || !g.entries.Has(progress.received)
 	if err == nil && progress.received > 0 && (wiped || !continues(progress.term)) {
@@ -135,8 +136,8 @@ func (b *snapshotPayload) begin(term uint64, continues func(earlier uint64) bool
 
 // advance durably records that the transfer with the given number has received all bodies up to index.
 func (b *snapshotPayload) advance(number int, index uint64) error {
-	b.storing.Lock()
-	defer b.storing.Unlock()
+	b.storing <- struct{}{}
+	defer func() { <-b.storing }()
 	b.mu.Lock()
 	current := number == b.number
 	if current {

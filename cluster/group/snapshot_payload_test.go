@@ -13,7 +13,7 @@ func TestSnapshotTransferFromAnOlderReleaseRestartsAfterLeaderChange(t *testing.
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
-		c := &snapshotPayload{group: p.group}
+		c := &snapshotPayload{group: p.group, storing: make(chan struct{}, 1)}
 		first := c.Receive(3)
 		must(t, first.Adopt(100, 2, make([]byte, ingestSyncBytes)))
 		again := c.Receive(3)
@@ -48,9 +48,9 @@ func TestSnapshotTransferResumesOnlyFromValidProgress(t *testing.T) {
 		} {
 			replica := &Group{id: g.id, entries: g.entries, transport: g.transport, stable: g.stable, fsm: g.fsm}
 			g = replica
-			must(t, (&snapshotPayload{group: replica}).Resume(3).Adopt(100, 2, make([]byte, ingestSyncBytes)))
+			must(t, (&snapshotPayload{group: replica, storing: make(chan struct{}, 1)}).Resume(3).Adopt(100, 2, make([]byte, ingestSyncBytes)))
 			c.change()
-			restarted := &snapshotPayload{group: replica}
+			restarted := &snapshotPayload{group: replica, storing: make(chan struct{}, 1)}
 			if have := restarted.Resume(c.term).Have(); (have == 100) != c.resumes {
 				t.Errorf("%s: the transfer starts after entry %d, want resumed: %t", c.name, have, c.resumes)
 			}
