@@ -1407,6 +1407,7 @@ type RaftPositionAnswer struct {
 	Applied       uint64 `protobuf:"varint,6,opt,name=applied,proto3" json:"applied,omitempty"`
 	Snapshot      uint64 `protobuf:"varint,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Received      uint64 `protobuf:"varint,8,opt,name=received,proto3" json:"received,omitempty"` // bytes of snapshots, since the process started
+	Voters        string `protobuf:"bytes,9,opt,name=voters,proto3" json:"voters,omitempty"`      // the ServerIDs of the voters in the latest configuration, separated by spaces
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1495,6 +1496,13 @@ func (x *RaftPositionAnswer) GetReceived() uint64 {
 		return x.Received
 	}
 	return 0
+}
+
+func (x *RaftPositionAnswer) GetVoters() string {
+	if x != nil {
+		return x.Voters
+	}
+	return ""
 }
 
 var File_raft_proto protoreflect.FileDescriptor
@@ -1606,7 +1614,7 @@ const file_raft_proto_rawDesc = "" +
 	"\bexpelled\x18\x01 \x01(\bR\bexpelled\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\"+\n" +
 	"\x13RaftPositionRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\x04R\x05group\"\xf8\x01\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\"\x90\x02\n" +
 	"\x12RaftPositionAnswer\x12\"\n" +
 	"\rlast_log_term\x18\x01 \x01(\x04R\vlastLogTerm\x12$\n" +
 	"\x0elast_log_index\x18\x02 \x01(\x04R\flastLogIndex\x12\x14\n" +
@@ -1615,7 +1623,8 @@ const file_raft_proto_rawDesc = "" +
 	"\tcommitted\x18\x05 \x01(\x04R\tcommitted\x12\x18\n" +
 	"\aapplied\x18\x06 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bsnapshot\x18\a \x01(\x04R\bsnapshot\x12\x1a\n" +
-	"\breceived\x18\b \x01(\x04R\breceived2\xfc\x03\n" +
+	"\breceived\x18\b \x01(\x04R\breceived\x12\x16\n" +
+	"\x06voters\x18\t \x01(\tR\x06voters2\xfc\x03\n" +
 	"\x04Raft\x12<\n" +
 	"\x04Link\x12\x14.warren.v1.RaftBeats\x1a\x1a.warren.v1.RaftBeatAnswers(\x010\x01\x12E\n" +
 	"\x06Append\x12\x1a.warren.v1.RaftAppendChunk\x1a\x1b.warren.v1.RaftAppendAnswer(\x010\x01\x12=\n" +

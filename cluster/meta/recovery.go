@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -141,6 +142,9 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Recover
 	}
 	// Empty replicas elect no leader. They are all that a group has if the meta group has gone back to before a move of its replicas.
 	hasMajority := len(r.Missing) < (len(g.Replicas)+1)/2
+	if voters, v := strings.Fields(most.Voters), (&view{alive: gr.cfg.living()}); hasMajority && len(voters) > 0 && !mostLive(voters, v.alive) {
+		hasMajority, r.Missing = false, v.down(voters) // new voters count at once, but the meta group learns only of committed ones
+	}
 	if hasMajority && r.Heir != "" {
 		return r, ErrNotLost
 	}

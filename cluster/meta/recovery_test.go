@@ -168,3 +168,26 @@ func TestForcedRecoveryFindsAClosedReplicaOnAnyNode(t *testing.T) {
 		}
 	})
 }
+
+// The promotion of a second voter takes effect at once, but is never committed if that voter fails. The meta group still lists the earlier voters.
+func TestAGroupIsLostIfTheVotersInItsLogHaveNoMajority(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		var voters atomic.Value
+		voters.Store("")
+		c.addAll(func(cfg *Config) {
+			cfg.Replica = func(context.Context, string, uint64) (peer.Replica, error) {
+				return peer.Replica{State: "follower", LastTerm: 1, Last: 9, Voters: voters.Load().(string)}, nil
+			}
+		}, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		a := c.named("a")
+		for listed, wantLost := range map[string]bool{"": false, a.id(): false, a.id() + " gone": true} {
+			voters.Store(listed)
+			lost, err := a.running().Lost(t.Context())
+			if err != nil || (len(lost) > 0) != wantLost || (wantLost && (lost[0].Heir == "" || !slices.Equal(lost[0].Missing, []string{"gone"}))) {
+				t.Errorf("with the voters %q, the lost groups are %+v, %v", listed, lost, err)
+			}
+		}
+	})
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/placement"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/remedy"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -247,12 +248,7 @@ func (v *view) down(ids []string) []string {
 
 // names formats ServerIDs as a list of node names.
 func names(ids []string) string {
-	list := make([]string, len(ids))
-	for i, id := range ids {
-		list[i] = security.NodeName(id)
-	}
-	slices.Sort(list)
-	return strings.Join(list, ", ")
+	return strings.Join(slices.Sorted(slices.Values(xslices.Map(ids, security.NodeName))), ", ")
 }
 
 // Retirement describes how far the removal of a node is, according to the local state.

@@ -138,7 +138,7 @@ func (ts *Transports) Position(_ context.Context, r *pb.RaftPositionRequest) (*p
 		LastLogTerm: number("last_log_term"), LastLogIndex: attached.LastIndex(),
 		State: strings.ToLower(stats["state"]), Term: attached.CurrentTerm(),
 		Committed: attached.CommitIndex(), Applied: attached.AppliedIndex(), Snapshot: number("last_snapshot_index"),
-		Received: t.received.Load(),
+		Received: t.received.Load(), Voters: strings.Join(t.voters(attached), " "),
 	}, nil
 }
 
@@ -147,6 +147,8 @@ type Replica struct {
 	State                                              string // leader, follower, candidate
 	Term, Last, LastTerm, Committed, Applied, Snapshot uint64 // LastTerm is the term of the last entry
 	Received                                           uint64 // snapshot bytes received, including a transfer in progress
+
+	Voters string // the ServerIDs in its latest configuration, separated by spaces; empty from release 0.5.0 and earlier
 }
 
 // Replica queries the status of a group's replica on the given node. The node may be the local node.
@@ -165,6 +167,6 @@ func (ts *Transports) Replica(ctx context.Context, serverID string, group uint64
 	if err != nil {
 		return Replica{}, fmt.Errorf("get the replica status from node %s for group %d: %w", serverID, group, err)
 	}
-	return Replica{State: a.State, Term: a.Term, Last: a.LastLogIndex, LastTerm: a.LastLogTerm,
+	return Replica{Voters: a.Voters, State: a.State, Term: a.Term, Last: a.LastLogIndex, LastTerm: a.LastLogTerm,
 		Committed: a.Committed, Applied: a.Applied, Snapshot: a.Snapshot, Received: a.Received}, nil
 }
