@@ -129,6 +129,7 @@ func TestAnUnreadableDeadLetterKeepsItsPlaceInARetryQueue(t *testing.T) {
 		r.publish("cold", "after")
 		synctest.Wait()
 		log.repairedAt = repairedAt
+		r.counts() // orders that write before the engine's next read
 		time.Sleep(2 * time.Minute)
 		r.router.take()
 		want(r.t, "after the repair", stored, "cold", "after")
