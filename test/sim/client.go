@@ -35,7 +35,7 @@ type Client struct {
 	replies chan wire.Method
 	ended   chan struct{}
 
-	writing sync.Mutex
+	writing chan struct{} // held during a write, which can block; virtual time would stop at a mutex
 	once    sync.Once
 	err     error // why it ended
 	endedAt time.Time
@@ -56,7 +56,7 @@ func (c *Cluster) Dial(host string, m *Machine, ev events) (*Client, error) {
 		nc.Close()
 		return nil, errEnded
 	}
-	cl := &Client{nc: nc, server: server, events: ev, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
+	cl := &Client{writing: make(chan struct{}, 1), nc: nc, server: server, events: ev, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
 	if err := cl.open(); err != nil {
 		cl.fail(err)
 		return nil, err
@@ -137,8 +137,8 @@ func (cl *Client) Send(m wire.Method) error {
 }
 
 func (cl *Client) write(b []byte) error {
-	cl.writing.Lock()
-	defer cl.writing.Unlock()
+	cl.writing <- struct{}{}
+	defer func() { <-cl.writing }()
 	if _, err := cl.nc.Write(b); err != nil {
 		cl.fail(err)
 		return errors.Join(errEnded, err)

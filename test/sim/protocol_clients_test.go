@@ -74,7 +74,7 @@ func (w *waitingClients) watchSocket(name string, nc net.Conn) {
 func (w *waitingClients) amqp091(name string, methods ...wire.Method) (cancelled chan struct{}) {
 	nc := w.dial(amqpPort)
 	cancelled = make(chan struct{}, len(methods))
-	cl := &Client{nc: nc, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
+	cl := &Client{writing: make(chan struct{}, 1), nc: nc, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
 	cl.events.deliver = func(*Client, *wire.BasicDeliver, string) {}
 	cl.events.cancelled = func() { cancelled <- struct{}{} }
 	w.check(cl.open())
