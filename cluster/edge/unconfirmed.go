@@ -156,7 +156,7 @@ func (b *unconfirmedLimit) admit() {
 	switch p := &b.pacing; {
 	case blocker == nil:
 	case !p.holds():
-		b.waiters.KeepFirst() // it lacks room, which a flow of smaller messages would never leave
+		b.waiters.KeepFirst() // it does not fit yet, and a steady flow of smaller messages would starve it
 	case p.timer == nil:
 		p.timer = time.AfterFunc(time.Until(p.until), func() { b.release(0) })
 	default:
