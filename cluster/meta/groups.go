@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/placement"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -148,13 +149,7 @@ func (v *view) full() bool {
 }
 
 func (v *view) hasMajority(g GroupInfo) bool {
-	living := 0
-	for _, id := range g.Replicas {
-		if v.alive[id] {
-			living++
-		}
-	}
-	return living > len(g.Replicas)/2
+	return xslices.Count(g.Replicas, func(id string) bool { return v.alive[id] }) > len(g.Replicas)/2
 }
 
 // placeable returns the nodes with their replica counts. A dead, drained or retiring node gets no new replicas.

@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -112,7 +113,7 @@ func (gr *groupRecovery) forceRecovery(ctx context.Context, r RecoveryPlan) erro
 // planRecovery inspects a group's surviving replicas. It returns ErrNotLost if the group has a leader or can
 // elect one.
 func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (RecoveryPlan, error) {
-	r := RecoveryPlan{Group: g.ID, epoch: g.Life}
+	r, open := RecoveryPlan{Group: g.ID, epoch: g.Life}, map[string]bool{}
 	var most peer.Replica
 	var closed, longest []string
 	for id, e := range gr.replicaStatuses(ctx, g) {
@@ -120,6 +121,7 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Recover
 			r.epoch = max(r.epoch, peer.RecoveryEpochOf(e.Term))
 		}
 		gone := errors.Is(e.err, ErrNotRunning) || status.Code(e.err) == codes.NotFound
+		open[id] = !gone
 		switch {
 		case e.err != nil && !gone:
 			return r, fmt.Errorf("node %s is running but did not report the state of its replica of queue group %d: %w", id, g.ID, e.err)
@@ -142,8 +144,11 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Recover
 	}
 	// Empty replicas elect no leader. They are all that a group has if the meta group has gone back to before a move of its replicas.
 	hasMajority := len(r.Missing) < (len(g.Replicas)+1)/2
-	if voters, v := strings.Fields(most.Voters), (&view{alive: gr.cfg.living()}); hasMajority && len(voters) > 0 && !mostLive(voters, v.alive) {
-		hasMajority, r.Missing = false, v.down(voters) // new voters count at once, but the meta group learns only of committed ones
+	// New voters count at once, but the meta group learns only of committed ones. Voters of an earlier recovery epoch no longer count.
+	voters := strings.Fields(most.Voters)
+	absent := xslices.Filter(voters, func(id string) bool { return !open[id] || slices.Contains(r.Missing, id) })
+	if hasMajority && len(voters) > 0 && peer.RecoveryEpochOf(most.Term) >= g.Life && len(absent) >= (len(voters)+1)/2 {
+		hasMajority, r.Missing = false, slices.Compact(slices.Sorted(slices.Values(append(r.Missing, absent...))))
 	}
 	if hasMajority && r.Heir != "" {
 		return r, ErrNotLost

@@ -191,3 +191,34 @@ func TestAGroupIsLostIfTheVotersInItsLogHaveNoMajority(t *testing.T) {
 		}
 	})
 }
+
+// The second voter restarts with a replica that it cannot open. It needs a leader to replace that replica, and the leader needs its vote.
+func TestAVoterWithAClosedReplicaIsNoPartOfAMajority(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		var voters atomic.Value
+		voters.Store("")
+		nodes := c.addAll(func(cfg *Config) {
+			cfg.Replica = func(_ context.Context, id string, _ uint64) (peer.Replica, error) {
+				if !strings.HasPrefix(id, "a") {
+					return peer.Replica{}, errReplicaClosed
+				}
+				return peer.Replica{State: "candidate", LastTerm: 1, Last: 9, Voters: voters.Load().(string)}, nil
+			}
+		}, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		a, b := nodes[0], nodes[1]
+		group := a.groupOfSize(t, 1, "q")
+		voters.Store(a.id() + " " + b.id())
+		plan, err := a.running().ForceRecovery(t.Context(), group)
+		if err != nil || plan.Heir != a.id() || !slices.Equal(plan.Missing, []string{b.id()}) {
+			t.Fatalf("the recovery is %+v, %v; want a as the source, and b missing", plan, err)
+		}
+
+		// Until its node reopens it, the recovered replica still reports the voters of the earlier recovery epoch.
+		voters.Store(a.id() + " gone")
+		if plan, err := a.running().ForceRecovery(t.Context(), group); !errors.Is(err, ErrNotLost) {
+			t.Errorf("a repeated recovery is %+v, %v; want %v", plan, err, ErrNotLost)
+		}
+	})
+}
