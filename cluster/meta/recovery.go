@@ -113,7 +113,7 @@ func (gr *groupRecovery) forceRecovery(ctx context.Context, r RecoveryPlan) erro
 // planRecovery inspects a group's surviving replicas. It returns ErrNotLost if the group has a leader or can
 // elect one.
 func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (RecoveryPlan, error) {
-	r, open := RecoveryPlan{Group: g.ID, epoch: g.Life}, map[string]bool{}
+	r, open := RecoveryPlan{Group: g.ID, epoch: g.Life}, gr.cfg.living() // a running node that is not queried may have an open replica
 	var most peer.Replica
 	var closed, longest []string
 	for id, e := range gr.replicaStatuses(ctx, g) {

@@ -222,3 +222,27 @@ func TestAVoterWithAClosedReplicaIsNoPartOfAMajority(t *testing.T) {
 		}
 	})
 }
+
+// The meta group has gone back to before two of the voters joined the cluster.
+func TestRunningVotersCountEvenIfTheMetaGroupDoesNotListTheirNodes(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		c.addAll(func(*Config) {}, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
+		a := c.named("a")
+		gr := a.running().groupRecovery
+		for _, running := range []bool{true, false} {
+			cfg := *gr.cfg
+			cfg.Members = func() []Member {
+				return append(a.members(), Member{ID: "d", Alive: running}, Member{ID: "e", Alive: running})
+			}
+			cfg.Replica = func(context.Context, string, uint64) (peer.Replica, error) {
+				return peer.Replica{State: "follower", LastTerm: 1, Last: 9, Voters: a.id() + " d e"}, nil
+			}
+			lost, err := (&groupRecovery{cfg: &cfg, local: gr.local}).Lost(t.Context())
+			if err != nil || (len(lost) == 0) != running {
+				t.Errorf("the voters are running: %t; the lost groups are %+v, %v", running, lost, err)
+			}
+		}
+	})
+}

@@ -25,7 +25,7 @@ type Plan struct {
 // Erases describes the data that a forced recovery destroys.
 func (p Plan) Erases() string {
 	text := fmt.Sprintf("forced recovery of queue group %d erases ", p.Group)
-	others := slices.DeleteFunc(slices.Clone(p.Missing), func(node string) bool { return node == p.Source && slices.Contains(p.Corrupt, node) })
+	others := slices.DeleteFunc(slices.Clone(p.Missing), func(node string) bool { return node == p.Source })
 	var parts []string
 	switch {
 	case p.Source == "":
