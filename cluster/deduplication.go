@@ -53,7 +53,7 @@ func (r *reconciler) expiredWindows() (trims []queue.Command) {
 		s.Each(func(q *queue.Queue) {
 			if limit > 0 && queue.WindowIDs(q) >= limit && !r.shortened[q.ID()] {
 				xmaps.Put(&r.shortened, q.ID(), true)
-				r.logger.Warn("deduplication window shortened, because the IDs of its node or queue group exceeded their limit",
+				r.logger.Warn("deduplication window shortened, because the IDs of a node or queue group exceeded their limit",
 					"vhost", q.Settings().VHost, "queue", q.Settings().Name, "ids", queue.WindowIDs(q), "limit", limit)
 			}
 			if ids < trimAtOnce && (q.NeedsTrim(now) || (limit > 0 && queue.WindowIDs(q) > limit)) {

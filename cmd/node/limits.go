@@ -9,8 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/protocol/amqp10"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
 	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
@@ -148,13 +150,19 @@ func (b *builder) newMemory() *memory.Monitor {
 	m.Measure(budget.Caches, b.removed.Bytes)
 	m.Measure(budget.Queued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
 	m.Measure(budget.Queued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
-	m.Measure(budget.Queued, func() int64 { return b.deduplicationIDs().Bytes() })
+	m.Measure(budget.Queued, func() int64 { return b.deduplicationIDs().Measure() })
 	m.Measure(budget.Queued, func() int64 { return b.retained.Memory() })
 	return m
 }
 
 func (b *builder) deduplicationIDs() memory.IDs {
-	return memory.IDs{Groups: b.cluster.Host.Groups, Budget: b.memory.Budget}
+	each := func(visit func(uint64, *queue.State)) {
+		for _, g := range b.cluster.Host.Groups() {
+			g.Locked(func(s *queue.State) { visit(g.ID(), s) })
+		}
+		b.transient.Locked(func(s *queue.State) { visit(cluster.TransientGroup, s) })
+	}
+	return memory.IDs{Each: each, Replicas: b.view.Replicas, Budget: b.memory.Budget, Flags: b.cluster.Flags}
 }
 
 // followWatermark passes a new memory watermark to the memory budget and to the Config.MemoryLimit callback.

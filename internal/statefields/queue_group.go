@@ -16,7 +16,7 @@ var queueGroup = declarations{
 		stored("lineage").notIn(Backup|Standby|Move, "it identifies the entries of this group's log"),
 		stored("losses excess").notIn(Backup|Standby, "they record what has happened in this cluster"),
 		stored("relocations").notIn(Backup|Standby, "each cluster places its own queues"),
-		stored("windowLimit").notIn(Backup|Standby|Move, "the leader of each group derives it from its node's memory"),
+		stored("windowLimit").notIn(Backup|Standby|Move, "the leader of each group derives it from the memory of the group's nodes"),
 		derived("totals pending transit"),
 		local("holding settings opened promoted snapshot recordings index changed applies touched load"),
 		local("trial"), // empty, except in the builds for upgrade tests

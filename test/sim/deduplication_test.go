@@ -178,8 +178,14 @@ func TestDeduplicatingExchangeAffectsOnlyMessagesRoutedThroughIt(t *testing.T) {
 	})
 }
 
-// With 64 MiB, the windows have room for about 450,000 IDs.
 func TestTheLargestDeduplicationWindowsGiveWayToMemory(t *testing.T) {
+	t.Run("of the leader", func(t *testing.T) { checkWindowsGiveWay(t, "n1", true) })
+	t.Run("of a follower", func(t *testing.T) { checkWindowsGiveWay(t, "n3", true) })
+	t.Run("in transient queues", func(t *testing.T) { checkWindowsGiveWay(t, "n1", false) })
+}
+
+// checkWindowsGiveWay gives one node a budget of 64 MiB, in which the windows have room for about 450,000 IDs. n1 leads the queues.
+func checkWindowsGiveWay(t *testing.T, smallNode string, durable bool) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[0]
 		s := c.Publisher("publisher", m)
@@ -187,7 +193,7 @@ func TestTheLargestDeduplicationWindowsGiveWayToMemory(t *testing.T) {
 			&wire.ExchangeDeclare{Exchange: "events", Type: "fanout", Arguments: wire.Table{"x-message-deduplication": true, "x-cache-ttl": int32(60_000)}})
 		for i := range 100 {
 			name := fmt.Sprint("subscriber", i)
-			s.Must(&wire.QueueDeclare{Queue: name, Durable: true}, &wire.QueueBind{Exchange: "events", Queue: name})
+			s.Must(&wire.QueueDeclare{Queue: name, Durable: durable, Exclusive: !durable}, &wire.QueueBind{Exchange: "events", Queue: name})
 		}
 		ids := make([]string, 5000)
 		for i := range ids {
@@ -214,6 +220,10 @@ func TestTheLargestDeduplicationWindowsGiveWayToMemory(t *testing.T) {
 			t.Errorf("after the IDs have expired, doctor reports %s", report)
 		}
 	}, func(c *Cluster) {
-		c.configure = func(cfg *node.Config) { cfg.Watermark = alarm.Limit{Bytes: 128 << 20} }
+		c.configure = func(cfg *node.Config) {
+			if cfg.Name == smallNode {
+				cfg.Watermark = alarm.Limit{Bytes: 128 << 20}
+			}
+		}
 	})
 }

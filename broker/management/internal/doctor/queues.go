@@ -167,7 +167,7 @@ func (q *Queue) unfinishedCopy() Finding {
 func (q *Queue) shortenedWindow() Finding {
 	return q.finding("deduplication_shortened", "forgets deduplication IDs early, so it may accept duplicates",
 		"Lower x-cache-size or x-cache-ttl for the queues with this finding and for their exchanges, or give the nodes more memory.",
-		fmt.Sprintf("It is limited to %d IDs, because the IDs exceeded their memory limit on its node, or the limit of its queue group. "+
+		fmt.Sprintf("It is limited to %d IDs, because the IDs exceeded their memory limit on one of its nodes, or the limit of its queue group. "+
 			"The queues with this finding hold the most IDs.", q.WindowLimit))
 }
 

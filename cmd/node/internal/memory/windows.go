@@ -1,43 +1,61 @@
 package memory
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/internal/budget"
 )
 
-// groupAllowance keeps the IDs of a group so far below queue.MaxDeduplicationIDs that a limit usually acts before that one does.
-const groupAllowance = queue.MaxDeduplicationIDs / 8 * 7
+// maxGroupIDs keeps the IDs of a group so far below queue.MaxDeduplicationIDs that a limit usually acts before that one does.
+const maxGroupIDs = queue.MaxDeduplicationIDs / 8 * 7
 
 // minWindow is the size below which a queue shortens no window.
 const minWindow = 100
 
-// IDs measures and limits the deduplication IDs in a node's replicas.
+// IDs measures and limits the deduplication IDs in a node's replicas and transient queues.
 type IDs struct {
-	Groups func() []*group.Group
-	Budget *budget.Budget
+	// Each calls visit with the locked state of each replica, and with that of the transient queues.
+	Each     func(visit func(group uint64, s *queue.State))
+	Replicas func(group uint64) (serverIDs []string)
+	Budget   *budget.Budget
+	Flags    *nodestate.Flags
 }
 
-// Bytes estimates the memory of the IDs of windows and unique jobs.
-func (d IDs) Bytes() (bytes int64) {
-	for _, g := range d.Groups() {
-		g.Locked(func(s *queue.State) { bytes += int64(s.Totals().DeduplicationIDs) * queue.IDBytes })
+// Measure estimates the memory of the IDs of windows and unique jobs. It also announces the limit that this node needs.
+func (d IDs) Measure() (bytes int64) {
+	var ids uint64
+	d.Each(func(_ uint64, s *queue.State) { ids += s.Totals().DeduplicationIDs })
+	var node windows
+	allowed := nodeAllowance(d.Budget.Status().Limit)
+	if !ample(ids, allowed) { // the totals are cheaper to read than the queues
+		d.Each(func(_ uint64, s *queue.State) { node.add(s) })
 	}
-	return bytes
+	d.Flags.SetWindowLimit(node.limit(allowed, d.Flags.WindowLimit()))
+	return int64(ids) * queue.IDBytes
 }
 
-// Limit implements cluster.Leading.WindowLimit.
+// Limit implements cluster.Leading.WindowLimit. It returns the lowest limit that the group or one of its replicas' nodes needs.
 func (d IDs) Limit(id, current uint64) uint64 {
-	var own, node windows
-	for _, g := range d.Groups() {
-		if g.Locked(node.add); g.ID() == id {
-			g.Locked(own.add)
+	var own windows
+	d.Each(func(group uint64, s *queue.State) {
+		if group == id {
+			own.add(s)
 		}
-	}
-	return windowLimit(&own, &node, d.Budget.Status().Limit, current)
+	})
+	return lowerLimit(own.limit(own.groupAllowance(), current), d.Flags.WindowLimit(d.Replicas(id)...))
 }
+
+// nodeAllowance returns the number of IDs that the windows of a node may hold. They may take half of its memory budget.
+func nodeAllowance(budgetBytes int64) uint64 { return uint64(budgetBytes) / 2 / queue.IDBytes }
+
+// ample reports whether so few IDs remain that a limit can end.
+func ample(ids, allowed uint64) bool { return ids < allowed/4*3 }
+
+// lowerLimit returns the stricter of two limits. 0 means no limit.
+func lowerLimit(a, b uint64) uint64 { return cmp.Or(min(a, b), a, b) }
 
 // windows lists the sizes of queues' deduplication windows.
 type windows struct {
@@ -58,25 +76,18 @@ func (w *windows) add(s *queue.State) {
 	})
 }
 
-// windowLimit returns the queue.LimitWindows for a group that has the current one. The windows of a node may take half of its memory
-// budget. Above that, or above groupAllowance, the largest ones give way.
-func windowLimit(own, node *windows, budgetBytes int64, current uint64) uint64 {
-	limit, ample := current, true
-	for w, allowed := range map[*windows]uint64{
-		node: uint64(budgetBytes) / 2 / queue.IDBytes,
-		own:  groupAllowance - min(own.other, groupAllowance/8*7),
-	} {
-		if w.total > allowed {
-			if share := w.share(allowed / 8 * 7); limit == 0 || share < limit {
-				limit = share
-			}
-		}
-		ample = ample && w.total < allowed/4*3
-	}
-	if ample {
+// groupAllowance returns the number of IDs that the windows may hold if they are those of one group.
+func (w *windows) groupAllowance() uint64 { return maxGroupIDs - min(w.other, maxGroupIDs/8*7) }
+
+// limit returns the size per queue that follows the current one. If the windows exceed their allowance, the largest ones give way.
+func (w *windows) limit(allowed, current uint64) uint64 {
+	switch {
+	case ample(w.total, allowed):
 		return 0
+	case w.total > allowed:
+		return lowerLimit(current, w.share(allowed/8*7))
 	}
-	return limit
+	return current
 }
 
 // share returns the greatest size to which the windows can be cut, so that they hold at most the given number of IDs.

@@ -31,7 +31,8 @@ func TestTheLargestWindowsGiveWay(t *testing.T) {
 		"a full group":          {windowsOf(0, slices.Repeat([]uint64{200_000}, 100)...), windowsOf(0), huge, 0, 153_125},
 		"beside unique jobs":    {windowsOf(13_500_000, 5_000_000), windowsOf(0), huge, 0, 3_500_000},
 	} {
-		if got := windowLimit(c.group, c.node, c.budget, c.current); got != c.want {
+		got := lowerLimit(c.group.limit(c.group.groupAllowance(), c.current), c.node.limit(nodeAllowance(c.budget), c.current))
+		if got != c.want {
 			t.Errorf("%s: the limit is %d, want %d", name, got, c.want)
 		}
 	}

@@ -1,6 +1,7 @@
 package nodestate
 
 import (
+	"math/bits"
 	"sync"
 	"sync/atomic"
 
@@ -25,11 +26,16 @@ const (
 // Bits 21 to 23 hold the class of the node's CPU quota, which package slownode defines.
 const quotaShift, quotaMask = 21, 7
 
+// Bits 8 to 18 hold the node's limit on deduplication windows, as an exponent of 5 bits and a mantissa of 6 bits.
+const windowShift, windowMask, mantissaBits = 8, 1<<11 - 1, 6
+
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
 	XMPPConnected, Slow, WaitsToStop, Settling atomic.Bool   // call Announce after changing this field
 	Throttled, DiskFailed, PauseMinority       atomic.Bool   // call Announce after changing this field
 	QuotaClass                                 atomic.Uint32 // call Announce after changing this field
+
+	windowLimit atomic.Uint32 // encoded and shifted
 
 	send  func(uint32)
 	disk  func() stall.State
@@ -59,6 +65,34 @@ func (f *Flags) PeerQuotaClass(serverID string) uint32 {
 		return announced.(uint32) >> quotaShift & quotaMask
 	}
 	return 0
+}
+
+// SetWindowLimit announces the number of deduplication IDs that this node can hold for each queue, rounded down by at most 4%. 0 means
+// no limit.
+func (f *Flags) SetWindowLimit(ids uint64) {
+	exponent := min(max(bits.Len64(ids)-mantissaBits, 0), windowMask>>mantissaBits)
+	encoded := (uint32(exponent)<<mantissaBits | uint32(min(ids>>exponent, 1<<mantissaBits-1))) << windowShift
+	if f.windowLimit.Swap(encoded) != encoded {
+		f.Announce(nil)
+	}
+}
+
+// WindowLimit returns the lowest limit that this node and the given peers have announced, or 0. A peer's limit outlasts its process,
+// because the peer must load the windows when it returns.
+func (f *Flags) WindowLimit(peers ...string) (ids uint64) {
+	all := []uint32{f.windowLimit.Load()}
+	for _, id := range peers {
+		if announced, ok := f.peers.Load(id); ok {
+			all = append(all, announced.(uint32))
+		}
+	}
+	for _, flags := range all {
+		encoded := uint64(flags >> windowShift & windowMask)
+		if limit := encoded % (1 << mantissaBits) << (encoded >> mantissaBits); limit > 0 && (ids == 0 || limit < ids) {
+			ids = limit
+		}
+	}
+	return ids
 }
 
 // Announce sends the alarms and flags to all peers. If alarms is nil, the previous value is reused.
@@ -96,5 +130,5 @@ func (f *Flags) Announce(alarms *uint32) {
 	if f.PauseMinority.Load() {
 		flags |= FlagPauseMinority
 	}
-	f.send(flags | f.QuotaClass.Load()<<quotaShift)
+	f.send(flags | f.QuotaClass.Load()<<quotaShift | f.windowLimit.Load())
 }
