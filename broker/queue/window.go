@@ -23,7 +23,7 @@ const (
 	MaxDeduplicationSize     = 5_000_000
 
 	// MaxDeduplicationIDs limits the total IDs in a group's deduplication windows, to keep snapshots well below their size limit. At the
-	// limit, each new ID evicts the oldest ID in the same window. A window may always grow to guaranteedIDs entries, and from
+	// limit, each new ID evicts the oldest ID in the same window. A window may still grow to guaranteedIDs entries, and from
 	// level 7 a queue to its idShare.
 	MaxDeduplicationIDs = 20_000_000
 	guaranteedIDs       = 100

@@ -43,14 +43,14 @@ func (m moment) mustEvict(ids uint64) bool {
 	return ids >= m.idShare && m.totals.DeduplicationIDs+ids >= MaxDeduplicationIDs
 }
 
-// shorten removes IDs from the longest window, if the windows exceed the limit together. Its bound lets it keep up with full batches.
+// shorten cuts the longest window toward an even share, if the windows exceed the limit together. Its bound lets it keep up with full batches.
 func (ws *windows) shorten(limit uint64) {
 	if limit == 0 || ws.ids <= limit {
 		return
 	}
 	w := slices.MaxFunc(ws.list, func(a, b *window) int { return cmp.Compare(a.len(), b.len()) })
 	w.peak = max(w.peak, int(w.len()))
-	for n := 0; n < 2*TrimLimit && ws.ids > limit && w.len() > guaranteedIDs; n++ {
+	for n := 0; n < 2*TrimLimit && ws.ids > limit && uint64(w.len()) > max(limit/uint64(len(ws.list)), 1); n++ {
 		w.removeOldest()
 		ws.ids--
 	}

@@ -64,3 +64,22 @@ func TestTheLongestWindowOfALimitedQueueGivesWay(t *testing.T) {
 		t.Error("a frozen group keeps its limit")
 	}
 }
+
+func TestManySmallWindowsShareTheLimitOfTheirQueue(t *testing.T) {
+	const exchanges, limit = 50, 1000
+	p := newIDPublisher(t, windowOf(time.Hour, 10_000))
+	q := p.state.Queue(1)
+	p.send(numbered(0, guaranteedIDs)...)
+	for i := range (exchanges - 1) * guaranteedIDs {
+		id := messageID{Digest: digest{byte(i), byte(i >> 8)}}
+		q.windows.add(uint64(1+i/guaranteedIDs), q.settings.Deduplication, id, p.now.UnixNano(), false)
+	}
+	for range exchanges {
+		q.windows.shorten(limit)
+	}
+	for _, w := range q.windows.list {
+		if w.len() != limit/exchanges {
+			t.Fatalf("the queue has %d IDs, of which %d are for exchange %d", WindowIDs(q), w.len(), w.exchange)
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
 	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // spareFiles is the number of file descriptors reserved for the log, cluster connections, snapshots and HTTP.
@@ -162,7 +163,11 @@ func (b *builder) deduplicationIDs() memory.IDs {
 		}
 		b.transient.Locked(func(s *queue.State) { visit(cluster.TransientGroup, s) })
 	}
-	return memory.IDs{Each: each, Replicas: b.view.Replicas, Budget: b.memory.Budget, Flags: b.cluster.Flags}
+	peers := func(id uint64) []string {
+		g, _ := b.cluster.Meta.Group(id) // the transient queues have no group, and so no peers
+		return xslices.Filter(b.view.Others(), g.Hosts)
+	}
+	return memory.IDs{Each: each, Peers: peers, Budget: b.memory.Budget, Flags: b.cluster.Flags, Logger: b.cfg.Logger}
 }
 
 // followWatermark passes a new memory watermark to the memory budget and to the Config.MemoryLimit callback.

@@ -184,7 +184,7 @@ func TestTheLargestDeduplicationWindowsGiveWayToMemory(t *testing.T) {
 	t.Run("in transient queues", func(t *testing.T) { checkWindowsGiveWay(t, "n1", false) })
 }
 
-// checkWindowsGiveWay gives one node a budget of 64 MiB, in which the windows have room for about 450,000 IDs. n1 leads the queues.
+// checkWindowsGiveWay fills the windows of 100 queues that n1 leads.
 func checkWindowsGiveWay(t *testing.T, smallNode string, durable bool) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[0]
@@ -219,11 +219,53 @@ func checkWindowsGiveWay(t *testing.T, smallNode string, durable bool) {
 		if report := doctor(); strings.Contains(report, "deduplication_shortened") {
 			t.Errorf("after the IDs have expired, doctor reports %s", report)
 		}
-	}, func(c *Cluster) {
+	}, withSmallNode(smallNode))
+}
+
+func TestTheWindowLimitOfANodeEndsWithItsProcess(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m, small := c.Machines[0], c.Machines[2]
+		s, neighbor := c.Publisher("publisher", m), c.Publisher("neighbor", small)
+		s.Must(&wire.QueueDeclare{Queue: "payments", Durable: true, Arguments: wire.Table{"x-message-deduplication": true}},
+			&wire.ExchangeDeclare{Exchange: "events", Type: "fanout", Arguments: wire.Table{"x-message-deduplication": true}})
+		for i := range 100 {
+			name := fmt.Sprint("subscriber", i)
+			neighbor.Must(&wire.QueueDeclare{Queue: name, Exclusive: true}, &wire.QueueBind{Exchange: "events", Queue: name})
+		}
+		ids := make([]string, 5000)
+		for i := range ids {
+			ids[i] = fmt.Sprint(i)
+		}
+		s.publishIDs("", "payments", nil, ids...)
+		s.AwaitConfirms(time.Minute)
+		neighbor.publishIDs("events", "", nil, ids...)
+		neighbor.AwaitConfirms(time.Minute)
+		time.Sleep(15 * time.Second)
+		limited := s.windowStats(m, "payments")
+		if limited.IDs > 4500 {
+			t.Fatalf("while the follower is short of memory, the window reports %+v", limited)
+		}
+		if !strings.Contains(c.log.String(), "deduplication IDs exceed half of this node's memory budget") {
+			t.Error("the follower did not log its limit")
+		}
+		small.Kill()
+		time.Sleep(30 * time.Second)
+		s.publishIDs("", "payments", nil, ids[:400]...) // the window has forgotten these
+		s.AwaitConfirms(time.Minute)
+		time.Sleep(10 * time.Second)
+		if got := s.windowStats(m, "payments"); got.IDs != limited.IDs+400 {
+			t.Errorf("after the follower has exited, 400 IDs take the window from %+v to %+v", limited, got)
+		}
+	}, withSmallNode("n3"))
+}
+
+// withSmallNode gives one node a budget of 64 MiB, in which the windows have room for about 450,000 IDs.
+func withSmallNode(name string) func(*Cluster) {
+	return func(c *Cluster) {
 		c.configure = func(cfg *node.Config) {
-			if cfg.Name == smallNode {
+			if cfg.Name == name {
 				cfg.Watermark = alarm.Limit{Bytes: 128 << 20}
 			}
 		}
-	})
+	}
 }

@@ -167,8 +167,8 @@ func (q *Queue) unfinishedCopy() Finding {
 func (q *Queue) shortenedWindow() Finding {
 	return q.finding("deduplication_shortened", "forgets deduplication IDs early, so it may accept duplicates",
 		"Lower x-cache-size or x-cache-ttl for the queues with this finding and for their exchanges, or give the nodes more memory.",
-		fmt.Sprintf("It is limited to %d IDs, because the IDs exceeded their memory limit on one of its nodes, or the limit of its queue group. "+
-			"The queues with this finding hold the most IDs.", q.WindowLimit))
+		fmt.Sprintf("It is limited to %d IDs, because the IDs exceeded the limit of its queue group, or their memory limit on a node that "+
+			"holds the queue. Such a node logs a warning. The queues with this finding hold the most IDs.", q.WindowLimit))
 }
 
 // flowFindings returns the most specific reason for the queue's backlog. It also reports the settings of job queues that hold the queue

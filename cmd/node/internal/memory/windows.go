@@ -2,6 +2,7 @@ package memory
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -9,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/internal/budget"
 )
 
-// maxGroupIDs keeps the IDs of a group so far below queue.MaxDeduplicationIDs that a limit usually acts before that one does.
+// maxGroupIDs is below queue.MaxDeduplicationIDs, so that the largest windows are usually shortened before a group is full.
 const maxGroupIDs = queue.MaxDeduplicationIDs / 8 * 7
 
 // minWindow is the size below which a queue shortens no window.
@@ -18,10 +19,12 @@ const minWindow = 100
 // IDs measures and limits the deduplication IDs in a node's replicas and transient queues.
 type IDs struct {
 	// Each calls visit with the locked state of each replica, and with that of the transient queues.
-	Each     func(visit func(group uint64, s *queue.State))
-	Replicas func(group uint64) (serverIDs []string)
-	Budget   *budget.Budget
-	Flags    *nodestate.Flags
+	Each func(visit func(group uint64, s *queue.State))
+	// Peers lists the other running nodes that hold or receive a replica of a group.
+	Peers  func(group uint64) (serverIDs []string)
+	Budget *budget.Budget
+	Flags  *nodestate.Flags
+	Logger *slog.Logger
 }
 
 // Measure estimates the memory of the IDs of windows and unique jobs. It also announces the limit that this node needs.
@@ -33,7 +36,12 @@ func (d IDs) Measure() (bytes int64) {
 	if !ample(ids, allowed) { // the totals are cheaper to read than the queues
 		d.Each(func(_ uint64, s *queue.State) { node.add(s) })
 	}
-	d.Flags.SetWindowLimit(node.limit(allowed, d.Flags.WindowLimit()))
+	current := d.Flags.WindowLimit()
+	limit := node.limit(allowed, current)
+	if current == 0 && limit > 0 {
+		d.Logger.Warn("deduplication IDs exceed half of this node's memory budget", "ids", node.total, "allowed", allowed)
+	}
+	d.Flags.SetWindowLimit(limit)
 	return int64(ids) * queue.IDBytes
 }
 
@@ -45,7 +53,7 @@ func (d IDs) Limit(id, current uint64) uint64 {
 			own.add(s)
 		}
 	})
-	return lowerLimit(own.limit(own.groupAllowance(), current), d.Flags.WindowLimit(d.Replicas(id)...))
+	return lowerLimit(own.limit(own.groupAllowance(), current), d.Flags.WindowLimit(d.Peers(id)...))
 }
 
 // nodeAllowance returns the number of IDs that the windows of a node may hold. They may take half of its memory budget.
@@ -79,7 +87,7 @@ func (w *windows) add(s *queue.State) {
 // groupAllowance returns the number of IDs that the windows may hold if they are those of one group.
 func (w *windows) groupAllowance() uint64 { return maxGroupIDs - min(w.other, maxGroupIDs/8*7) }
 
-// limit returns the size per queue that follows the current one. If the windows exceed their allowance, the largest ones give way.
+// limit returns the new limit per queue, given the current limit. If the windows exceed their allowance, the largest ones give way.
 func (w *windows) limit(allowed, current uint64) uint64 {
 	switch {
 	case ample(w.total, allowed):

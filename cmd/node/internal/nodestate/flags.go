@@ -77,8 +77,7 @@ func (f *Flags) SetWindowLimit(ids uint64) {
 	}
 }
 
-// WindowLimit returns the lowest limit that this node and the given peers have announced, or 0. A peer's limit outlasts its process,
-// because the peer must load the windows when it returns.
+// WindowLimit returns the lowest limit that this node and the given peers have announced, or 0.
 func (f *Flags) WindowLimit(peers ...string) (ids uint64) {
 	all := []uint32{f.windowLimit.Load()}
 	for _, id := range peers {
