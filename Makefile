@@ -29,7 +29,7 @@ CHAOS_FLAGS ?=
 BENCH_FLAGS ?=
 
 export CGO_ENABLED ?= 0
-export PATH := $(TOOLS):$(PATH)
+export PATH := $(TOOLS):$(BIN)/nodejs/bin:$(PATH)
 
 # With the same flags, the tests, the linters and mostly the binaries share compiled packages. Leaving out the debugger's
 # information makes compiling faster, and does not affect stack traces or profiles. So does less frequent garbage
@@ -104,7 +104,7 @@ chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not r
 	$(GO) build -trimpath -tags $(TAGS),clockfault -ldflags '$(LDFLAGS)' -o '$(BIN)/warren-clockfault' ./cmd/warren
 	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren-clockfault}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
-test-compose: deps nodejs helm ## test the images, the Compose file, Testcontainers and the publishing of a release on a Docker engine
+test-compose: deps helm ## test the images, the Compose file, Testcontainers and the publishing of a release on a Docker engine
 	$(GO) test -tags $(TAGS),system,long ./test/compose -count=1 -v -timeout 60m -engine
 
 test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/operate/deploying.md and the cluster operator's requirements on a real cluster; needs root
@@ -121,9 +121,9 @@ endef
 $(BIN)/kubernetes/.made: test/kubernetes/programs.yaml
 	$(from-conda-forge)
 
-nodejs: $(BIN)/nodejs/.made ## install the Node.js release that Testcontainers needs in test-compose
+nodejs: $(BIN)/nodejs/.made ## install Node.js from conda-forge in bin/nodejs; the tests do that if the machine has none, or an older one
 
-$(BIN)/nodejs/.made: test/compose/testcontainers/node/nodejs.yaml
+$(BIN)/nodejs/.made: test/nodejs.yaml
 	$(from-conda-forge)
 
 helm: $(BIN)/helm/.made ## install Helm, which test-compose needs
@@ -216,7 +216,7 @@ rabbitmq: $(BIN)/rabbitmq/.made ## install RabbitMQ from conda-forge in bin/rabb
 nats-server: $(TOOLS)/nats-server ## build the NATS server in bin/tools
 
 $(TOOLS)/nats-server:
-	GOBIN=$(TOOLS) $(GO) install -trimpath github.com/nats-io/nats-server/v2@v2.15.3
+	GOBIN=$(TOOLS) $(GO) install -trimpath github.com/nats-io/nats-server/v2@v2.15.4
 
 proof: build ## run one long end-to-end test: make proof P=<name>; without P, list them; fault campaigns use sudo
 	@WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren}" $(GO) run $(if $(filter failover restart,$(P)),-exec $(CURDIR)/test/as-root) ./test/proof $(P)

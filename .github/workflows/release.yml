@@ -23,7 +23,7 @@ jobs:
   check:
     runs-on: ubuntu-latest
     timeout-minutes: 10
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -43,7 +43,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: golang:1.26-bookworm # the image with a shell takes its shells from Debian
+      image: golang:1.27-bookworm # the image with a shell takes its shells from Debian
       options: --privileged # Buildah needs a mount namespace
     steps:
       - uses: actions/checkout@v5
@@ -65,7 +65,7 @@ jobs:
     needs: build
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     permissions:
       contents: write # the release and its files
       packages: write # the images and the chart

@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 150
     container:
-      image: golang:1.26-bookworm # the tests install Debian packages
+      image: golang:1.27-bookworm # the tests install Debian packages
       # The tests create network namespaces, loop devices and cgroups. A cgroup with limits needs a parent without processes, which the
       # container's own cgroup is not. A Docker engine cannot keep its data on the container's file system, so /tmp is a volume.
       options: --privileged --init --cgroupns=host

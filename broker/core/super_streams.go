@@ -274,8 +274,8 @@ func (ss SuperStreams) index(ctx context.Context, name, stream string) (int, err
 		return -1, nil
 	}
 	var number any = bindings[i].order
-	if hyphen := strings.LastIndexByte(stream, '-'); bindings[i].order == math.MaxInt64 && hyphen >= 0 {
-		number = stream[hyphen+1:]
+	if _, suffix, ok := strings.CutLast(stream, "-"); ok && bindings[i].order == math.MaxInt64 {
+		number = suffix
 	}
 	index, invalid := typed.IntegerIn(number, 0, math.MaxInt32)
 	if invalid != nil {

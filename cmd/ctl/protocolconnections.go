@@ -68,13 +68,13 @@ func (p protocolListing) command() *command {
 		from:  map[string]string{"conn_name": "name", "connection_state": "state"},
 		keep: func(_ *call, r row) bool {
 			full, _ := r["protocol"].(string)
-			space := strings.LastIndexByte(full, ' ')
-			if space < 0 || !slices.Contains(p.protocols, full[:space]) || (p.version != "" && p.version != full[space+1:]) {
+			protocol, version, ok := strings.CutLast(full, " ")
+			if !ok || !slices.Contains(p.protocols, protocol) || (p.version != "" && p.version != version) {
 				return false
 			}
 			details, _ := r["protocol_details"].(map[string]any)
 			maps.Copy(r, details)
-			p.shape(r, full[:space], full[space+1:])
+			p.shape(r, protocol, version)
 			return true
 		},
 	}

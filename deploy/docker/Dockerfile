@@ -4,7 +4,7 @@
 #   docker build -t warren -f deploy/docker/Dockerfile .    compiles in a container
 #   make image                                              compiles on the host and pulls no base image
 
-FROM golang:1.26 AS source
+FROM golang:1.27 AS source
 WORKDIR /warren
 COPY . .
 # The build context has no .git, so `warren version` shows the commit only with --build-arg COMMIT=<hash>.

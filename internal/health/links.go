@@ -91,8 +91,8 @@ func Fault(paths ...Path) Reason {
 
 // Port names the port that the link's fault is about, such as "port 7947".
 func (l *Link) Port() string {
-	if i := strings.LastIndexByte(l.Address, ':'); i >= 0 {
-		return "port " + l.Address[i+1:]
+	if _, port, ok := strings.CutLast(l.Address, ":"); ok {
+		return "port " + port
 	}
 	return "the peer port"
 }

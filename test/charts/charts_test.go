@@ -33,11 +33,11 @@ var types = map[string]func() any{
 	"StatefulSet": func() any { return &apps.StatefulSet{} }, "Job": func() any { return &batch.Job{} },
 }
 
-const prometheusOperator = "github.com/prometheus-operator/prometheus-operator@v0.94.1"
+const prometheusOperator = "github.com/prometheus-operator/prometheus-operator@v0.96.0"
 
 // extensions maps each custom resource kind to the module and file that define it.
 var extensions = map[string]struct{ module, file string }{
-	"Certificate":    {"github.com/cert-manager/cert-manager@v1.21.3", "deploy/crds/cert-manager.io_certificates.yaml"},
+	"Certificate":    {"github.com/cert-manager/cert-manager@v1.22.0", "deploy/crds/cert-manager.io_certificates.yaml"},
 	"PrometheusRule": {prometheusOperator, "example/prometheus-operator-crd/monitoring.coreos.com_prometheusrules.yaml"},
 	"ServiceMonitor": {prometheusOperator, "example/prometheus-operator-crd/monitoring.coreos.com_servicemonitors.yaml"},
 }

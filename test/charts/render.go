@@ -11,10 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/common/util"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
 	"sigs.k8s.io/yaml"
 )
 
@@ -50,7 +51,7 @@ func Render(values, service string) ([]string, error) {
 }
 
 // load reads the chart and merges the YAML values with the chart's defaults.
-func load(values string) (*chart.Chart, chartutil.Values, error) {
+func load(values string) (*chart.Chart, common.Values, error) {
 	c, err := loader.Load(chartFolder)
 	if err != nil {
 		return nil, nil, fmt.Errorf("chart: %w", err)
@@ -59,7 +60,7 @@ func load(values string) (*chart.Chart, chartutil.Values, error) {
 	if err := yaml.Unmarshal([]byte(values), &given); err != nil {
 		return nil, nil, fmt.Errorf("values: %w", err)
 	}
-	all, err := chartutil.ToRenderValues(c, given, chartutil.ReleaseOptions{Name: release, Namespace: "default", Revision: 1, IsInstall: true}, nil)
+	all, err := util.ToRenderValues(c, given, common.ReleaseOptions{Name: release, Namespace: "default", Revision: 1, IsInstall: true}, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("values: %w", err)
 	}

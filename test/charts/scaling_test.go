@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/engine"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"

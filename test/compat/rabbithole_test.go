@@ -21,7 +21,7 @@ import (
 )
 
 // rabbitHole is the Go client for RabbitMQ's HTTP API. Its tests expect a local broker on the default ports.
-const rabbitHole = "github.com/michaelklishin/rabbit-hole/v3@v3.5.0"
+const rabbitHole = "github.com/michaelklishin/rabbit-hole/v3@v3.6.0"
 
 // foreign lists the rabbit-hole tests of features that Warren lacks. Each key is a substring of a test name.
 var foreign = map[string]string{

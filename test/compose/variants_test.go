@@ -102,11 +102,10 @@ func (v *images) dataDirectory(ctx context.Context, t *testing.T) {
 func (v *images) testcontainers(ctx context.Context, t *testing.T) {
 	v.must(ctx, t, "docker", "network", "create", v.name) // the test's own engine has no default network
 	v.afterward(t, "docker", "network", "rm", v.name)
-	node := filepath.Join(v.root, "bin/nodejs/bin/node")
 	for variant, image := range map[string]string{"bare": v.bare, "shell": v.shell} {
 		for language, command := range map[string][]string{
 			"Go":      {"go", "test", "-count=1", "-vet=off", "."},
-			"Node.js": {node, "node/message.cjs"},
+			"Node.js": {"node", "node/message.cjs"},
 		} {
 			t.Run(language+" with the "+variant+" image", func(t *testing.T) {
 				cmd := exec.CommandContext(ctx, command[0], command[1:]...)
@@ -115,7 +114,7 @@ func (v *images) testcontainers(ctx context.Context, t *testing.T) {
 					"NODE_PATH="+filepath.Join(v.root, "bin/test/testcontainers/node_modules"),
 					"TESTCONTAINERS_RYUK_DISABLED=true", "TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1") // Ryuk's image would have to be pulled
 				if out, err := cmd.CombinedOutput(); err != nil {
-					t.Errorf("%v (make deps nodejs installs what this test needs)\n%s", err, out)
+					t.Errorf("%v (make deps installs what this test needs)\n%s", err, out)
 				}
 			})
 		}

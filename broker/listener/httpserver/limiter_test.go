@@ -154,6 +154,7 @@ func TestStalledRequestBodyDoesNotLockOutOtherClients(t *testing.T) {
 			if err := <-ended; err != http.ErrServerClosed {
 				t.Error(err)
 			}
+			synctest.Sleep(time.Second) // http.Server lingers on a connection whose request body is unfinished
 		})
 	}
 }

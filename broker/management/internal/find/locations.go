@@ -138,8 +138,6 @@ func clock(t, now time.Time) string {
 
 // nodeName returns the name in a ServerID, which has the form name@incarnation.
 func nodeName(serverID string) string {
-	if at := strings.LastIndexByte(serverID, '@'); at >= 0 {
-		return serverID[:at]
-	}
-	return serverID
+	name, _, _ := strings.CutLast(serverID, "@")
+	return name
 }

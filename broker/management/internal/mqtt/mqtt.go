@@ -256,9 +256,7 @@ func showMQTTSession(s *mqttstate.Session, c *api.Caller) mqttSessionJSON {
 		ExpiryInterval: int64(s.Expiry), DisconnectedAt: api.Milliseconds(s.Disconnected), ExpiresAt: api.Milliseconds(s.ExpiresAt()),
 		HasWill: s.Will != nil, AwaitingPubrel: new(len(s.Inbound)), AwaitingComp: new(s.AwaitingPubcomp()), Shared: []string{},
 	}
-	if i := strings.LastIndexByte(j.Node, '@'); i >= 0 { // a ServerID is the node name, "@" and a suffix
-		j.Node = j.Node[:i]
-	}
+	j.Node, _, _ = strings.CutLast(j.Node, "@") // a ServerID is the node name, "@" and a suffix
 	if c.CanSeeUser(s.User) {
 		j.User = s.User
 	}

@@ -40,7 +40,7 @@ const forms = {
   },
 };
 
-/** @type {(component: keyof forms, vhosts: string[], done: () => void) => void} */
+/** @type {(component: keyof typeof forms, vhosts: string[], done: () => void) => void} */
 function add(component, vhosts, done) {
   const form = forms[component];
   const keys = [...form.fields, ackMode];
@@ -56,7 +56,7 @@ function add(component, vhosts, done) {
 }
 
 /** Edits the whole definition, which can have keys that the form for adding lacks.
- * @type {(component: keyof forms, link: Link, done: () => void) => Promise<unknown>} */
+ * @type {(component: keyof typeof forms, link: Link, done: () => void) => Promise<unknown>} */
 function edit(component, { vhost, parameter }, done) {
   const title = `Edit ${parameter}`, target = path("parameters", component, vhost, parameter);
   return get(target).then(({ value }) => ask({
@@ -118,7 +118,7 @@ const columns = [
 export function Links() {
   const [vhosts, error] = useVHosts();
   /** @type {(reload: () => void) => unknown} */
-  const buttons = (reload) => may.policies.value && /** @type {(keyof forms)[]} */ (Object.keys(forms)).map((component) =>
+  const buttons = (reload) => may.policies.value && /** @type {(keyof typeof forms)[]} */ (Object.keys(forms)).map((component) =>
     html`<button type="button" class="main" disabled=${!vhosts.length} onClick=${() => add(component, vhosts, reload)}>${forms[component].title}</button>`);
   return html`
     <h1>Shovels and federation <${Place} /></h1>
