@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/stabletext"
 )
 
 // The types of links.
@@ -46,9 +47,9 @@ func (l *Link) source() string {
 // key identifies the link's worker by vhost, local exchange or queue, upstream name and source name. Other settings are left out, so that
 // changing them keeps the same worker and upstream queue.
 func (l *Link) key() worker.Key {
-	name := fmt.Sprintf("%s %q from %q", l.Type, l.Name, l.Upstream.Name)
+	name := fmt.Sprintf("%s %s from %s", l.Type, stabletext.Quote(l.Name), stabletext.Quote(l.Upstream.Name))
 	if l.source() != l.Name {
-		name += fmt.Sprintf(" %s %q", l.Type, l.source())
+		name += fmt.Sprintf(" %s %s", l.Type, stabletext.Quote(l.source()))
 	}
 	return worker.Key{Kind: worker.Federation, VHost: l.VHost, Name: name}
 }

@@ -196,3 +196,11 @@ func FuzzParseUpstream(f *testing.F) {
 		}
 	})
 }
+
+// Version 0.5.0 derived this key. Unicode 17 added U+20C1.
+func TestALinkKeepsItsKeyInEveryUnicodeVersion(t *testing.T) {
+	l := Link{Type: ExchangeLink, Name: "é\u20c1", Upstream: Upstream{Name: "u\u20c1", Exchange: "x\u20c1"}}
+	if got := l.key().Name; got != `exchange "é\u20c1" from "u\u20c1" exchange "x\u20c1"` {
+		t.Errorf("the key is %s", got)
+	}
+}

@@ -3,6 +3,8 @@ package pattern
 import (
 	"strings"
 	"unicode"
+
+	"github.com/warrenmq/warren/internal/stabletext"
 )
 
 // class parses what follows an opening bracket.
@@ -186,7 +188,7 @@ func property(name string) (set byteSet, ok bool) {
 			tables = append(tables, unicode.Categories[category])
 		}
 	} else if tables[0] == nil {
-		tables[0] = unicode.Scripts[name]
+		tables[0] = stabletext.Script(name)
 	}
 	if tables[0] == nil {
 		return set, false

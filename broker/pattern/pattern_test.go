@@ -133,3 +133,15 @@ func TestOversizedPatternsAreDetected(t *testing.T) {
 		}
 	}
 }
+
+// Replicas of different releases must accept the same expressions. Unicode 16 added Garay.
+func TestTheScriptsAreThoseOfUnicode15(t *testing.T) {
+	for expression, valid := range map[string]bool{
+		`\p{Latin}`: true, `\p{Kawi}`: true, `\x{20ac}\\p{Garay}`: true, `\x{20ac}\Q\p{Garay}`: true,
+		`\p{Garay}`: false, `[\P{^garay}]`: false,
+	} {
+		if _, err := Compile(expression); (err == nil) != valid {
+			t.Errorf("%s: %v", expression, err)
+		}
+	}
+}

@@ -161,3 +161,10 @@ func FuzzLoadCheckpoint(f *testing.F) {
 		}
 	})
 }
+
+// Version 0.5.0 derived this fingerprint. Unicode 17 added U+20C1.
+func TestASourceKeepsItsFingerprintInEveryUnicodeVersion(t *testing.T) {
+	if got := definitionWith(t, "src-queue", "é\u20c1").sourceFingerprint(); got != "3b4ddccb3a7af64a6e6bdf62" {
+		t.Errorf("the fingerprint is %s", got)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/stabletext"
 )
 
 const (
@@ -126,7 +127,7 @@ func (d *Definition) sourceFingerprint() string {
 			name = &queue
 		}
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %v", e.uris[0].VHost(), *name, d.configuredStart()))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %v", stabletext.Quote(e.uris[0].VHost()), stabletext.Quote(*name), d.configuredStart()))
 	return fmt.Sprintf("%x", sum[:12])
 }
 

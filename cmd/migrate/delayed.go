@@ -86,7 +86,7 @@ func (m *Migration) checkOtherNodes(ctx context.Context, d DelayedMessages) (not
 	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name", &nodes); err != nil {
 		return "", err
 	}
-	key, empty := fmt.Appendf(nil, "exchange %q %q", d.VHost, d.Exchange), make(map[string]bool)
+	key, empty := append([]byte("exchange "), queueName{d.VHost, d.Exchange}.key()...), make(map[string]bool)
 	if err := m.state.get(key, &empty); err != nil {
 		return "", err
 	}

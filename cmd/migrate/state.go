@@ -11,6 +11,8 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/warrenmq/warren/internal/stabletext"
 )
 
 const stateVersion = 1
@@ -128,7 +130,9 @@ func (s *state) close() error { return s.db.Close() }
 
 func (s *state) saveHeader(h header) error { return s.put(headerKey, h) }
 
-func (q queueName) key() []byte { return fmt.Appendf(nil, "%q %q", q.vhost, q.name) }
+func (q queueName) key() []byte {
+	return []byte(stabletext.Quote(q.vhost) + " " + stabletext.Quote(q.name))
+}
 
 func (s *state) save(j *job) error { return s.put(j.key(), j.record) }
 

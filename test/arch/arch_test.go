@@ -185,7 +185,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 			shared := []string{
 				"internal/wait", "internal/backoff", "internal/unresponsive", "internal/varint", "internal/lineage", "internal/ordered", "internal/budget", "internal/broker/typed", "internal/objectstore", "internal/certs",
 				"internal/errcode", "internal/remedy", "internal/broker/setting", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
-				"internal/defaults", "internal/plural", "internal/xmaps", "internal/xslices",
+				"internal/defaults", "internal/plural", "internal/stabletext", "internal/xmaps", "internal/xslices",
 				"internal/optional", "internal/broker/optional", "internal/revert", "internal/dryrun", "internal/broker/consume", "internal/broker/queuelog",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
@@ -201,7 +201,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"internal/backoff", "internal/errcode", "internal/remedy", "internal/broker/setting", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/broker/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/node/internal/balancing/plan", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint", "internal/lineage", "internal/ordered", "internal/plural", "internal/xmaps", "internal/xslices"}
+	pure := []string{"internal/backoff", "internal/errcode", "internal/remedy", "internal/broker/setting", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/broker/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/node/internal/balancing/plan", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint", "internal/lineage", "internal/ordered", "internal/plural", "internal/stabletext", "internal/xmaps", "internal/xslices"}
 	for _, name := range []string{"archive", "dedupid", "entryinfo", "flow", "gaps", "ident", "jobids", "keymap", "restoring", "retained", "tracking", "wirechunk"} {
 		pure = append(pure, "broker/queue/internal/"+name)
 	}

@@ -243,7 +243,7 @@ func TestTheWindowLimitOfANodeEndsWithItsProcess(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		limited := s.windowStats(m, "payments")
 		if limited.IDs > 4500 {
-			t.Fatalf("while the follower is short of memory, the window reports %+v", limited)
+			t.Fatalf("while the follower's windows exceed its limit, the window reports %+v", limited)
 		}
 		if !strings.Contains(c.log.String(), "deduplication IDs exceed half of this node's memory budget") {
 			t.Error("the follower did not log its limit")

@@ -44,7 +44,8 @@ func ToUTF8(file []byte) ([]byte, error) {
 	case syntax.Offset > int64(len(text)):
 		return nil, spec.ErrorAt(text, len(bytes.TrimRight(text, " \t\r\n")), "unexpected end of the file")
 	}
-	return nil, spec.ErrorAt(text, max(int(syntax.Offset)-1, 0), syntax.Error())
+	_, size := utf8.DecodeLastRune(text[:syntax.Offset]) // the offset follows the wrong character
+	return nil, spec.ErrorAt(text, int(syntax.Offset)-size, syntax.Error())
 }
 
 // fromUTF16 converts UTF-16 to UTF-8, and returns other input unchanged. It does not need a byte order mark: JSON starts with an ASCII

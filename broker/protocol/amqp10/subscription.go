@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/stabletext"
 )
 
 // The capabilities of a source that belongs to a shared subscription.
@@ -79,7 +80,7 @@ func (s *session) namedSubscription(link string, durable, shared, global bool) *
 		}
 		return c
 	}, name)
-	hash := sha256.Sum256(fmt.Appendf(nil, "%t %q %q", durable, scope, name))
+	hash := sha256.Sum256(fmt.Appendf(nil, "%t %s %s", durable, stabletext.Quote(scope), stabletext.Quote(name)))
 	return &subscription{s: s, name: name, durable: durable, queue: fmt.Sprintf("%s%.64s-%x", jmstopic.QueuePrefix, readable, hash[:16])}
 }
 

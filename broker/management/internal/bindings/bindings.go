@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/stabletext"
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
@@ -237,7 +237,7 @@ func propertiesKey(key string, arguments map[string]any) string {
 	case len(arguments) == 0:
 		return escapedKey(key)
 	}
-	b, _ := json.Marshal(arguments) // cannot fail for the result of JSONTable
+	b, _ := stabletext.JSON(arguments) // cannot fail for the result of JSONTable
 	hash := sha256.Sum256(b)
 	return escapedKey(key) + "~" + base64.RawURLEncoding.EncodeToString(hash[:6])
 }

@@ -13,7 +13,7 @@ import (
 // maxGroupIDs is below queue.MaxDeduplicationIDs, so that the largest windows are usually shortened before a group is full.
 const maxGroupIDs = queue.MaxDeduplicationIDs / 8 * 7
 
-// minWindow is the size below which a queue shortens no window.
+// minWindow is the lowest limit per queue.
 const minWindow = 100
 
 // IDs measures and limits the deduplication IDs in a node's replicas and transient queues.
@@ -87,7 +87,7 @@ func (w *windows) add(s *queue.State) {
 // groupAllowance returns the number of IDs that the windows may hold if they are those of one group.
 func (w *windows) groupAllowance() uint64 { return maxGroupIDs - min(w.other, maxGroupIDs/8*7) }
 
-// limit returns the new limit per queue, given the current limit. If the windows exceed their allowance, the largest ones give way.
+// limit returns the new limit per queue, given the current limit. If the windows exceed their allowance, the largest ones are shortened.
 func (w *windows) limit(allowed, current uint64) uint64 {
 	switch {
 	case ample(w.total, allowed):
