@@ -3,11 +3,13 @@
 package cmdline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/pflag"
 )
@@ -30,9 +32,9 @@ func (w *watched) Set(text string) error {
 
 // set sets a flag's value. It ignores spaces around a number or a boolean, and replaces the errors of package strconv with plain ones.
 func set(v pflag.Value, text string) error {
-	err := v.Set(text)
+	err := setWithCause(v, text)
 	if errors.Is(err, strconv.ErrSyntax) && text != strings.TrimSpace(text) {
-		err = v.Set(strings.TrimSpace(text))
+		err = setWithCause(v, strings.TrimSpace(text))
 	}
 	number, _ := err.(*strconv.NumError) // a wrapped error already has an explanation
 	switch {
@@ -48,6 +50,27 @@ func set(v pflag.Value, text string) error {
 		return errors.New("it must be a whole number, 0 or more")
 	}
 	return errors.New("it must be a whole number")
+}
+
+// setWithCause is like v.Set, but returns the error of package strconv where pflag has replaced it with a fixed text.
+func setWithCause(v pflag.Value, text string) error {
+	err := v.Set(text)
+	if err == nil {
+		return nil
+	}
+	bits, _ := strconv.Atoi(strings.TrimLeftFunc(v.Type(), unicode.IsLetter)) // 0 for int and uint, which have no size in their names
+	var cause error
+	switch err.Error() {
+	case "must be true or false":
+		_, cause = strconv.ParseBool(text)
+	case "must be a number":
+		_, cause = strconv.ParseFloat(text, bits)
+	case "must be an integer":
+		_, cause = strconv.ParseInt(text, 0, bits)
+	case "must be a non-negative integer":
+		_, cause = strconv.ParseUint(text, 0, bits)
+	}
+	return cmp.Or(cause, err)
 }
 
 // Watch makes flags record conflicting repeated values, which Overridden and Check report later. Call it before parsing. It skips
