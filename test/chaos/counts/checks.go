@@ -33,13 +33,21 @@ func (p *Pair) RequireProgress(ctx context.Context, side Side, nodes ...int) err
 		p.tally(1, "queues deleted during a fault, without a majority")
 	}
 	err := p.requireStatus(ctx, history.WrongCopy, primary, func(s standby.Status) error {
-		if s.LagSeconds == nil || *s.LagSeconds <= maxLag.Seconds() {
+		// The cluster can begin to move a replica just before the fault. The additional voter may then keep a group's majority.
+		if err := p.rereadReplicas(ctx, side, nodes); err != nil {
+			return err
+		}
+		available, unavailable = p.split(side, nodes...)
+		if len(unavailable) > 0 && (s.LagSeconds == nil || *s.LagSeconds <= maxLag.Seconds()) {
 			return errors.New("the lag does not show that queues are unavailable")
 		}
 		return nil
 	})
 	if err != nil {
 		return err
+	}
+	if len(unavailable) == 0 {
+		p.tally(1, "faults in which a moving replica kept the majority of all queues")
 	}
 	since := time.Now()
 	err = steps(ctx,
@@ -51,6 +59,19 @@ func (p *Pair) RequireProgress(ctx context.Context, side Side, nodes ...int) err
 	if err == nil {
 		p.tally(len(unavailable), "queues without a majority on the %s, which the standby named", side)
 		p.tally(len(available), "queues with a majority that got confirms and a later recovery point during a fault of the %s", side)
+	}
+	return err
+}
+
+// rereadReplicas updates a cluster's layout from a node that is in service.
+func (p *Pair) rereadReplicas(ctx context.Context, side Side, down []int) error {
+	node := 1
+	for slices.Contains(down, node) {
+		node++
+	}
+	s, err := p.Beds[side].Nodes[node-1].Status(ctx)
+	if err == nil {
+		p.layouts[side].place(s.Groups)
 	}
 	return err
 }
@@ -85,7 +106,11 @@ func checkBehind(s standby.Status, since time.Time, available, unavailable []*qu
 			return fmt.Errorf("%s has a majority on both clusters, but is listed as %s", q.Name, cause)
 		}
 	}
-	if !s.OthersRecoveryPoint.After(since) {
+	point := s.OthersRecoveryPoint
+	if len(unavailable) == 0 && len(s.QueuesBehind) == 0 && s.RecoveryPoint != nil {
+		point = *s.RecoveryPoint
+	}
+	if !point.After(since) {
 		return errors.New("the recovery point of the queues with a majority does not advance")
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/test/chaos/testbed"
 )
 
@@ -15,9 +16,10 @@ const defaultReplicas, groupsPerNode = 3, 4
 
 // layout says where a cluster keeps its queues. Nodes are numbered from 1 in each cluster.
 type layout struct {
-	nodes  int
-	groups map[uint64]group
-	queues map[string]uint64
+	nodes   int
+	numbers map[string]int // by ServerID
+	groups  map[uint64]group
+	queues  map[string]uint64
 }
 
 type group struct {
@@ -31,21 +33,26 @@ func readLayout(ctx context.Context, bed *testbed.Testbed) (layout, error) {
 	if err != nil {
 		return layout{}, err
 	}
-	l, numbers := layout{len(views), map[uint64]group{}, map[string]uint64{}}, map[string]int{}
+	l := layout{nodes: len(views), numbers: map[string]int{}, groups: map[uint64]group{}, queues: map[string]uint64{}}
 	for i, s := range views {
-		numbers[s.ID] = i + 1
+		l.numbers[s.ID] = i + 1
 	}
-	for _, g := range views[0].Groups {
-		placed := group{size: g.Size}
-		for _, id := range g.Replicas {
-			placed.replicas = append(placed.replicas, numbers[id])
-		}
-		l.groups[g.ID] = placed
-	}
+	l.place(views[0].Groups)
 	for _, q := range views[0].Queues {
 		l.queues[q.Name] = q.Group
 	}
 	return l, nil
+}
+
+// place records the groups' current replicas.
+func (l layout) place(groups []control.Group) {
+	for _, g := range groups {
+		placed := group{size: g.Size}
+		for _, id := range g.Replicas {
+			placed.replicas = append(placed.replicas, l.numbers[id])
+		}
+		l.groups[g.ID] = placed
+	}
 }
 
 func (l layout) replicas(queue string) []int { return l.groups[l.queues[queue]].replicas }
