@@ -83,7 +83,7 @@ func (k *cutter) run(ctx context.Context) (*Capture, error) {
 			failures++
 		}
 		switch {
-		case a.final:
+		case a.final && !a.opening:
 			return nil, err
 		case a.olderLeader && failures >= shortAttempts:
 			return nil, fmt.Errorf("%w (%w)", errOlderLeader, err)
@@ -106,6 +106,7 @@ type attempt struct {
 
 	mu          sync.Mutex // guards the fields below and cutter.leaderless during a step
 	final       bool       // whether the failure is permanent, so that a retry is pointless
+	opening     bool       // whether a replica was not open yet; a group that seems to be down may then be starting too
 	olderLeader bool
 }
 
@@ -148,6 +149,7 @@ func (a *attempt) start(ctx context.Context) error {
 			return nil
 		}
 		a.final = a.final || down || errors.Is(err, errLeaderHasNoBackups)
+		a.opening = a.opening || (errors.Is(err, errNoReplica) && !down)
 		return err
 	})
 	maps.DeleteFunc(a.groups, func(id uint64, _ []*topology.Queue) bool { return a.capture.sources[id] == nil })

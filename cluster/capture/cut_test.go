@@ -6,6 +6,7 @@ import (
 	"net"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/group"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -77,6 +79,26 @@ func TestBackupSnapshotSucceedsOnlyIfItsConsistencyIsVerified(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node is ready before it has opened all replicas, so a group that seems to be down may only be starting.
+func TestABackupIsRetriedWhileANodeOpensItsReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, queues := coordinatorOf(t, &scriptedNode{}), []*topology.Queue{{ID: 1, Group: 2}}
+		opened, began := s.cfg.Replicas, time.Now()
+		s.cfg.Group = func(uint64) (*group.Group, bool) { return nil, false }
+		s.cfg.Replicas = func(id uint64) []string {
+			if time.Since(began) > 0 {
+				return opened(id)
+			}
+			return map[uint64][]string{1: {"self"}}[id]
+		}
+		capture, err := s.Cut(t.Context(), queues, func(context.Context) ([]*topology.Queue, error) { return queues, nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		capture.Close()
+	})
 }
 
 // coordinatorOf returns a Service that has no local replicas and reads from the given node. Group 3 has no running replica.
