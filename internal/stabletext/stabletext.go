@@ -45,9 +45,10 @@ func Script(name string) *unicode.RangeTable {
 
 // JSON is like Marshal of encoding/json, but writes each byte of invalid UTF-8 as the escape sequence \ufffd, and a nil map as {}.
 func JSON(v any) ([]byte, error) {
-	marshalers := json.JoinMarshalers(json.MarshalToFunc(writeString), json.MarshalToFunc(writeObject))
 	return json.Marshal(v, jsonv1.DefaultOptionsV1(), json.WithMarshalers(marshalers))
 }
+
+var marshalers = json.JoinMarshalers(json.MarshalToFunc(writeString), json.MarshalToFunc(writeObject))
 
 // writeObject is needed because the standard library encodes the names again after it has sorted them.
 func writeObject(e *jsontext.Encoder, object map[string]any) error {
@@ -59,6 +60,9 @@ func writeObject(e *jsontext.Encoder, object map[string]any) error {
 }
 
 func writeString(e *jsontext.Encoder, s string) error {
+	if utf8.ValidString(s) {
+		return e.WriteToken(jsontext.String(s))
+	}
 	text := []byte{'"'}
 	for i, r := range s {
 		if r == utf8.RuneError && !strings.HasPrefix(s[i:], "\ufffd") {
