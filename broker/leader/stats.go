@@ -31,6 +31,7 @@ type Figures struct {
 	IsStream    bool
 	Unread      uint64 // the lag of a stream's slowest consumer, in messages
 	Published   uint64
+	AddedBytes  uint64      `json:"-"` // see queue.AddedBytes
 	Before      Length      // the queue's message counts at the previous call of Engine.Changed
 	Gone        bool        // set by Changed for a deleted queue
 	Events      stats.Tally // event counts since this node became the leader, except that Published covers the queue's lifetime
@@ -123,7 +124,7 @@ func (t *statistics) of(s *queue.State, sq *queue.Queue) Figures {
 	f := Figures{
 		Queue: sq.ID(), VHost: settings.VHost,
 		Ready: sq.Messages(), DeadLetters: sq.PendingDeadLetters(), DeadBytes: sq.PendingDeadLetterBytes(), Bytes: sq.Bytes(), Published: sq.Published(),
-		Spilled: t.spilled(sq), Scheduled: sq.Scheduled(),
+		Spilled: t.spilled(sq), Scheduled: sq.Scheduled(), AddedBytes: queue.AddedBytes(sq),
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	if queue.WindowIDs(sq) >= queue.WindowLimit(s) {

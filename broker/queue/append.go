@@ -71,7 +71,7 @@ func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	r := run{index: m.index, at: m.at, first: q.next, ordinal: l.section.First + i, count: count, live: count, bytes: clamp32(bytes)}
 	q.assignIDs(m, l, i, j, jobids.Queued, r.first)
 	q.next += uint64(count)
-	q.bytes += bytes
+	q.bytes, q.added = q.bytes+bytes, q.added+bytes
 	q.extend(r, q.extra(l, i, j).withOwner(l.owners.get(i), r.first))
 	if m.recordings != nil {
 		m.recordings.addRun(q, r)

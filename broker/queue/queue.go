@@ -21,6 +21,7 @@ type Queue struct {
 	next      uint64 // sequence number of the next message, starting at 1
 	mark      uint64
 	bytes     uint64 // size of the messages in list, which excludes a stream's segments
+	added     uint64 // see AddedBytes
 
 	heldMessages, heldBytes uint64 // count and size of the unacknowledged messages, as last logged by the leader (see Held)
 
@@ -73,6 +74,9 @@ func (q *Queue) Sealed() bool { return q.sealed }
 
 // NextSeq returns the sequence number for the next message. Sequence numbers start at 1.
 func (q *Queue) NextSeq() uint64 { return q.next }
+
+// AddedBytes returns the size of the messages that this replica has appended to q. Only the difference between two calls has a meaning.
+func AddedBytes(q *Queue) uint64 { return q.added }
 
 // markTo applies a Mark command.
 func (q *Queue) markTo(m moment, c Mark) {

@@ -62,6 +62,7 @@ type Group struct {
 	elections        elections          // elections in the last hour
 	isCutOff         atomic.Bool        // whether the replica was isolated because its log is unreadable
 
+	backlog  backlogMeter
 	latency  atomic.Int64 // propose-to-apply time of this node's last applied proposal
 	ledSince atomic.Int64 // start of the current leadership, in Unix nanoseconds; 0 if not the leader
 
@@ -89,6 +90,7 @@ type proposal struct {
 	future raft.ApplyFuture // nil if the proposal was refused; see err
 	err    error
 	at     time.Time // when it was proposed
+	bytes  int64
 	done   func([]queue.Result, error)
 }
 
@@ -130,7 +132,8 @@ func (g *Group) enqueue(p *proposal, batch []byte) bool {
 		p.err = errStopping
 	default:
 		g.calls.Add(1)
-		p.at = time.Now()
+		p.at, p.bytes = time.Now(), int64(len(batch))
+		g.backlog.bytes.Add(p.bytes)
 		p.future = g.pauses.submitLocked(p, batch)
 	}
 	g.proposals <- p
@@ -186,6 +189,7 @@ func (g *Group) settle(p *proposal) {
 		g.latency.Store(int64(took))
 		g.host.answers.Add(took)
 	}
+	g.backlog.settle(p)
 	p.settle()
 	g.calls.Done()
 }

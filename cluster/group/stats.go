@@ -28,6 +28,8 @@ type Stats struct {
 	Pending   int           // number of local proposals awaiting a result
 	Latency   time.Duration // propose-to-apply time of the last completed batch, or 0
 
+	Backlogged time.Duration // how long this replica has led with at least 1 MiB of uncommitted proposals
+
 	Snapshot      uint64 // index of the newest snapshot; 0 if there is none
 	SnapshotBytes int
 	SnapshotAt    time.Time // zero if the snapshot was taken before the replica was opened
@@ -47,12 +49,25 @@ type Follower struct {
 // ApplyTime returns how long this replica has spent applying entries since it was opened.
 func (g *Group) ApplyTime() time.Duration { return time.Duration(g.fsm.busy.Load()) }
 
+// backlogMeter measures saturation by the disks or the network, which costs no CPU time.
+type backlogMeter struct {
+	bytes, time atomic.Int64
+	settled     time.Time // when the latest proposal of a backlog got its result
+}
+
+func (b *backlogMeter) settle(p *proposal) {
+	if b.bytes.Add(-p.bytes)+p.bytes >= 1<<20 {
+		b.time.Add(int64(min(time.Since(p.at), time.Since(b.settled))))
+		b.settled = time.Now()
+	}
+}
+
 // Stats returns the statistics of this replica.
 func (g *Group) Stats() Stats {
 	f := Stats{
 		Group: g.id, Leading: g.raft.State() == raft.Leader, Leader: g.Leader(),
 		Term: g.raft.CurrentTerm(), Last: g.raft.LastIndex(), Committed: g.raft.CommitIndex(), Applied: g.raft.AppliedIndex(),
-		Pending: len(g.proposals), Latency: g.Latency(),
+		Pending: len(g.proposals), Latency: g.Latency(), Backlogged: time.Duration(g.backlog.time.Load()),
 	}
 	g.elections.recordTerm(f.Term)
 	f.Elections = g.elections.terms.Load()

@@ -109,6 +109,8 @@ type GroupLoadReport struct {
 	Busy          float64                `protobuf:"fixed64,2,opt,name=busy,proto3" json:"busy,omitempty"`                                                                                // the share of the time, from 0 to 1, that the busier of the group's two goroutines has worked
 	Shares        map[uint64]float64     `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"` // by queue ID, the busiest queues' shares of the group's messages
 	Burdens       map[uint64]string      `protobuf:"bytes,4,rep,name=burdens,proto3" json:"burdens,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by queue ID, why a queue should not share the group
+	Backlogged    float64                `protobuf:"fixed64,5,opt,name=backlogged,proto3" json:"backlogged,omitempty"`                                                                    // the share of the time, from 0 to 1, in which the group had 1 MiB of uncommitted entries
+	Delayed       []uint64               `protobuf:"varint,6,rep,packed,name=delayed,proto3" json:"delayed,omitempty"`                                                                    // the queues that wait behind that backlog and add little to it, the busiest first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,6 +173,20 @@ func (x *GroupLoadReport) GetBurdens() map[uint64]string {
 	return nil
 }
 
+func (x *GroupLoadReport) GetBacklogged() float64 {
+	if x != nil {
+		return x.Backlogged
+	}
+	return 0
+}
+
+func (x *GroupLoadReport) GetDelayed() []uint64 {
+	if x != nil {
+		return x.Delayed
+	}
+	return nil
+}
+
 var File_group_loads_proto protoreflect.FileDescriptor
 
 const file_group_loads_proto_rawDesc = "" +
@@ -178,12 +194,16 @@ const file_group_loads_proto_rawDesc = "" +
 	"\x11group_loads.proto\x12\twarren.v1\"\x13\n" +
 	"\x11GroupLoadsRequest\"E\n" +
 	"\x0fGroupLoadsReply\x122\n" +
-	"\x06groups\x18\x01 \x03(\v2\x1a.warren.v1.GroupLoadReportR\x06groups\"\xb5\x02\n" +
+	"\x06groups\x18\x01 \x03(\v2\x1a.warren.v1.GroupLoadReportR\x06groups\"\xef\x02\n" +
 	"\x0fGroupLoadReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04busy\x18\x02 \x01(\x01R\x04busy\x12>\n" +
 	"\x06shares\x18\x03 \x03(\v2&.warren.v1.GroupLoadReport.SharesEntryR\x06shares\x12A\n" +
-	"\aburdens\x18\x04 \x03(\v2'.warren.v1.GroupLoadReport.BurdensEntryR\aburdens\x1a9\n" +
+	"\aburdens\x18\x04 \x03(\v2'.warren.v1.GroupLoadReport.BurdensEntryR\aburdens\x12\x1e\n" +
+	"\n" +
+	"backlogged\x18\x05 \x01(\x01R\n" +
+	"backlogged\x12\x18\n" +
+	"\adelayed\x18\x06 \x03(\x04R\adelayed\x1a9\n" +
 	"\vSharesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a:\n" +

@@ -57,7 +57,7 @@ var queueGroup = declarations{
 		stored("died").notIn(Backup, "a restore renumbers dead letters"),
 		stored("restored").notIn(Backup, "a restore records its own progress"),
 		derived("tx"),
-		local("changed countsChanged passedOn place touched deadLetterApply fresh"),
+		local("added changed countsChanged passedOn place touched deadLetterApply fresh"),
 	},
 	"queue.Settings": {stored(`Quorum Counting SingleActive Paused MessageTTL Expires MaxLength MaxLengthBytes Overflow VHost
 		DeadLetters DeadLettersWait HasDeadLetterKey DeadLetterExchange DeadLetterKey MaxPriority DefaultPriority Retry RetryMin RetryMax

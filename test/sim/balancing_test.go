@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,6 +77,31 @@ func TestBalancingSpreadsASkewedLoadOverOldAndNewNodesAndThenRests(t *testing.T)
 			}
 		}
 	}, costlyMessages)
+}
+
+// A slow network saturates the group, although no goroutine is busy.
+func TestAQuietQueueLeavesAGroupThatAnImportSaturates(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		const commit = 500 * time.Millisecond
+		declareThrough(c, c.Machines[0], "q", 3) // the import, a quiet queue and an idle one
+		before, _ := groupsOfQueues(c)
+		defer c.delayClass(c.linksFrom(0), appends, commit)()
+		bulk, quiet, sent := c.Publisher("import", c.Machines[0]), c.Publisher("client", c.Machines[0]), 0
+		body := strings.Repeat("x", 600<<10)
+		for began := time.Now(); time.Since(began) < 75*time.Second; sent++ {
+			bulk.PublishTo("q0", body, body)
+			quiet.PublishTo("q1", "a", "b", "c") // more messages than the import, but fewer bytes
+			bulk.AwaitConfirms(time.Minute)
+		}
+		after, _ := groupsOfQueues(c)
+		if after["q0"] != before["q0"] || after["q1"] == before["q1"] || after["q2"] != before["q2"] {
+			t.Errorf("the groups have changed from %v to %v, but only q1 should move", before, after)
+		}
+		quiet.AwaitConfirms(time.Minute)
+		if reply, err := quiet.Call(&wire.QueueDeclare{Queue: "q1", Passive: true}); err != nil || int(reply.(*wire.QueueDeclareOk).MessageCount) != 3*sent {
+			t.Errorf("the quiet queue: %+v, %v; want %d messages", reply, err, 3*sent)
+		}
+	})
 }
 
 func TestRebalancePreviewsAndPacks(t *testing.T) {

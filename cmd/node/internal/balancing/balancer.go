@@ -63,13 +63,16 @@ func (b *Balancer) step(ctx context.Context) {
 	}
 }
 
-// next is plan.Next with the sizes of the queues, or else plan.Separate. A size can only make a move worse, so it measures just the queues
-// that the plan chooses.
+// next is plan.Next with the sizes of the queues, or else plan.Separate, or else plan.Evacuate. A size can only make a move worse, so it
+// measures just the queues that the plan chooses.
 func (b *Balancer) next(ctx context.Context, groups []plan.Group) (plan.Move, bool) {
 	for measured := make(map[queue.ID]bool); ; {
 		move, ok := plan.Next(groups)
 		if !ok {
-			return plan.Separate(groups)
+			if move, ok = plan.Separate(groups); ok {
+				return move, true
+			}
+			return plan.Evacuate(groups, b.QueuesPerGroup)
 		} else if measured[move.Queue] {
 			return move, true
 		}
@@ -100,8 +103,9 @@ func (b *Balancer) groups() (groups []plan.Group) {
 				return nil
 			}
 			if covered++; covered == 1 {
-				g.Low = load.Busy
+				g.Low, g.LeastBacklogged = load.Busy, load.Backlogged
 			}
+			g.LeastBacklogged, g.MostBacklogged = min(g.LeastBacklogged, load.Backlogged), max(g.MostBacklogged, load.Backlogged)
 			g.Low, g.High = min(g.Low, load.Busy), max(g.High, load.Busy)
 			for id, share := range load.Shares {
 				loads[queue.ID(id)] += load.Busy * share / samples
@@ -109,7 +113,7 @@ func (b *Balancer) groups() (groups []plan.Group) {
 		}
 		if covered == samples {
 			g.Queues = b.queues(info.ID, loads)
-			g.Count, g.Burdens = b.burdens(info.ID)
+			b.addNeighbors(&g)
 			groups = append(groups, g)
 		} else if used {
 			unknown[g.Node] = true
@@ -125,29 +129,37 @@ func (b *Balancer) queues(group uint64, loads map[queue.ID]float64) (queues []pl
 	b.Meta.View(func(t *topology.Topology) {
 		for id, load := range loads {
 			if q := t.QueueByID(id); q != nil && q.Group == group {
-				_, resting := b.tried[id]
-				queues = append(queues, plan.Queue{ID: id, Load: load, Fixed: resting || q.Move().Pinned || staysPut(q)})
+				queues = append(queues, plan.Queue{ID: id, Load: load, Fixed: b.fixed(q)})
 			}
 		}
 	})
 	return queues
 }
 
-// burdens counts the queues of a group, and lists those that have burdened it in every sample.
-func (b *Balancer) burdens(group uint64) (count int, burdens []plan.Move) {
-	latest := b.history[len(b.history)-1][group].Burdens
+func (b *Balancer) fixed(q *topology.Queue) bool {
+	_, resting := b.tried[q.ID]
+	return resting || q.Move().Pinned || staysPut(q)
+}
+
+// addNeighbors counts the queues of a group. It lists those that have burdened it in every sample, and those that its backlog delays now.
+func (b *Balancer) addNeighbors(g *plan.Group) {
+	latest := b.history[len(b.history)-1][g.ID]
 	b.Meta.View(func(t *topology.Topology) {
-		count = t.CountIn(group)
-		for _, id := range slices.Sorted(maps.Keys(latest)) {
-			q, reason := t.QueueByID(queue.ID(id)), latest[id]
-			if q == nil || q.Group != group || slices.ContainsFunc(b.history, func(s map[uint64]Load) bool { return s[group].Burdens[id] == "" }) {
+		g.Count, g.Reserved = t.CountIn(g.ID), t.Reserved(g.ID)
+		for _, id := range slices.Sorted(maps.Keys(latest.Burdens)) {
+			q, reason := t.QueueByID(queue.ID(id)), latest.Burdens[id]
+			if q == nil || q.Group != g.ID || slices.ContainsFunc(b.history, func(s map[uint64]Load) bool { return s[g.ID].Burdens[id] == "" }) {
 				continue
 			}
-			if _, resting := b.tried[q.ID]; resting || q.Move().Pinned || staysPut(q) || canceled(q) {
+			if b.fixed(q) || canceled(q) {
 				reason = ""
 			}
-			burdens = append(burdens, plan.Move{Queue: q.ID, Reason: reason})
+			g.Burdens = append(g.Burdens, plan.Move{Queue: q.ID, Reason: reason})
+		}
+		for _, id := range latest.Delayed {
+			if q := t.QueueByID(queue.ID(id)); q != nil && q.Group == g.ID && !b.fixed(q) && !canceled(q) {
+				g.Delayed = append(g.Delayed, q.ID)
+			}
 		}
 	})
-	return count, burdens
 }

@@ -33,7 +33,9 @@ type Load struct {
 	Busy   float64            // from 0 to 1
 	Shares map[uint64]float64 // by queue ID, the busiest queues' shares of the messages; empty for a quiet group
 
-	Burdens map[uint64]string // see plan.Burdens
+	Burdens    map[uint64]string // see plan.Burdens
+	Backlogged float64           // the share of the time in which the group had 1 MiB of uncommitted entries
+	Delayed    []uint64          // see plan.Delayed
 }
 
 // Meter measures the groups that this node leads. It works only when it is asked, and visits a group's queues only if the group is not quiet.
@@ -55,10 +57,10 @@ type Meter struct {
 
 // reading holds the counters of a group.
 type reading struct {
-	engine            *leader.Engine
-	at                time.Time
-	applying, serving time.Duration
-	messages          map[uint64]float64 // by queue ID; nil if the group was quiet
+	engine                        *leader.Engine
+	at                            time.Time
+	applying, serving, backlogged time.Duration
+	messages, added               map[uint64]float64 // by queue ID; nil if the group was quiet
 }
 
 // Register adds the service by which other nodes ask this one.
@@ -69,7 +71,7 @@ func (m *Meter) read() map[uint64]reading {
 	all := make(map[uint64]reading)
 	for id, engine := range m.Engines() {
 		if replica, hosted := m.Replica(id); hosted && id != cluster.TransientGroup {
-			all[id] = reading{engine: engine, at: time.Now(), applying: replica.ApplyTime(), serving: engine.BusyTime()}
+			all[id] = reading{engine: engine, at: time.Now(), applying: replica.ApplyTime(), serving: engine.BusyTime(), backlogged: replica.Stats().Backlogged}
 		}
 	}
 	return all
@@ -100,9 +102,13 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 			continue
 		}
 		report := &nodepb.GroupLoadReport{Group: id, Busy: max(now.applying-before.applying, now.serving-before.serving).Seconds() / elapsed}
-		if report.Busy >= plan.Quiet || m.MessageCost > 0 {
+		report.Backlogged = (now.backlogged - before.backlogged).Seconds() / elapsed
+		if max(report.Busy, report.Backlogged) >= plan.Quiet || m.MessageCost > 0 {
 			var err error
-			if now.messages, err = byQueue(ctx, now.engine, messages); err != nil {
+			if now.messages, err = byQueue(ctx, now.engine, messages); err == nil && report.Backlogged >= plan.Quiet {
+				report.Delayed, err = now.delayed(ctx, before)
+			}
+			if err != nil {
 				m.Logger.Debug("cannot measure the queues of a group", "group", id, "error", err)
 				continue
 			}
@@ -119,6 +125,23 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 	m.last = all
 	m.mu.Unlock()
 	return reply, nil
+}
+
+// delayed completes the reading of a group with a backlog of entries, and returns the queues that only wait behind it.
+func (r *reading) delayed(ctx context.Context, before reading) ([]uint64, error) {
+	stored, err := byQueue(ctx, r.engine, func(f *leader.Figures) float64 { return float64(f.Bytes) })
+	if err == nil {
+		r.added, err = byQueue(ctx, r.engine, func(f *leader.Figures) float64 { return float64(f.AddedBytes) })
+	}
+	if err != nil || before.added == nil {
+		return nil, err
+	}
+	traffic := make(map[uint64]plan.Traffic)
+	for id, was := range before.messages {
+		traffic[id] = plan.Traffic{Messages: r.messages[id] - was, Added: r.added[id] - before.added[id], Stored: stored[id]}
+	}
+	delayed := plan.Delayed(traffic)
+	return delayed[:min(len(delayed), reportedQueues)], nil
 }
 
 // sizes returns the bytes of a group's queues, unless none can have a large backlog.
@@ -185,7 +208,7 @@ func (m *Meter) Collect(ctx context.Context) map[uint64]Load {
 	loads := make(map[uint64]Load)
 	for i, reply := range replies {
 		for _, g := range reply.GetGroups() {
-			loads[g.GetGroup()] = Load{nodes[i], g.GetBusy(), g.GetShares(), g.GetBurdens()}
+			loads[g.GetGroup()] = Load{nodes[i], g.GetBusy(), g.GetShares(), g.GetBurdens(), g.GetBacklogged(), g.GetDelayed()}
 		}
 	}
 	return loads

@@ -45,6 +45,10 @@ type Group struct {
 	Count     int  // all of its queues, including those that Queues leaves out
 	Queues    []Queue
 	Burdens   []Move // the queues that burden others, without targets; a queue that must stay has no reason
+
+	// The least and the greatest share of the time in which the group had a backlog of uncommitted entries.
+	LeastBacklogged, MostBacklogged float64
+	Delayed                         []queue.ID // see Delayed; without the queues that must stay
 }
 
 // Replicas is a group's number of replicas. Queues move only between groups that are equal in this.
