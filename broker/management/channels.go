@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -189,10 +190,6 @@ func publishersTo(ctx context.Context, peers nodequery.Client, queues []queue.ID
 	return slices.DeleteFunc(list, func(p Publisher) bool { return !api.CallerOf(ctx).CanSeeUser(p.User) })
 }
 
-func (s *clientAPI) queuePublishers(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	q, err := s.defs.FindQueue(p)
-	if err != nil {
-		return err
-	}
+func (s *clientAPI) queuePublishers(w http.ResponseWriter, r *http.Request, q topology.Queue) error {
 	return api.ReplyListBy(w, r, (*Publisher).names, publishersTo(r.Context(), s.peers, []queue.ID{q.ID}, 0))
 }

@@ -35,11 +35,11 @@ func (s *clientAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/consumers", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Result, Handler: s.queueConsumers, Query: api.Listing, Response: []Consumer{},
+			Cost: api.Result, Handler: ofQueue(s.defs, s.queueConsumers), Query: api.Listing, Response: []Consumer{},
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/publishers", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Total, Handler: s.queuePublishers, Query: api.Listing, Response: []Publisher{},
+			Cost: api.Total, Handler: ofQueue(s.defs, s.queuePublishers), Query: api.Listing, Response: []Publisher{},
 		},
 		{
 			Match: "GET /api/connections", Tag: api.Management,

@@ -101,10 +101,6 @@ func (s *clientAPI) consumersOf(q *topology.Queue) clientlist.Query[Consumer] {
 	return queryOf(s, consumerKind, clientlist.Scope{VHost: q.VHost, Queue: q.Name, QueueID: q.ID})
 }
 
-func (s *clientAPI) queueConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	q, err := s.defs.FindQueue(p)
-	if err != nil {
-		return err
-	}
+func (s *clientAPI) queueConsumers(w http.ResponseWriter, r *http.Request, q topology.Queue) error {
 	return s.consumersOf(&q).Reply(w, r)
 }

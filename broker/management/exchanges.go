@@ -31,11 +31,11 @@ func (s *exchangeAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/exchanges /api/exchanges/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Cost: api.Total, Handler: s.listExchanges, Query: api.Listing + "disable_stats " + api.Sampling, Response: []exchangeJSON{},
+			Cost: api.Total, Handler: sampled(s.listExchanges), Query: api.Listing + "disable_stats " + api.Sampling, Response: []exchangeJSON{},
 		},
 		{
 			Match: "GET /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.getExchange, Query: "columns " + api.Sampling, Response: exchangeJSON{},
+			Handler: sampled(s.getExchange), Query: "columns " + api.Sampling, Response: exchangeJSON{},
 		},
 		{
 			Match: "PUT /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
@@ -80,11 +80,7 @@ func showExchange(t *topology.Topology, x *topology.Exchange) exchangeJSON {
 	}
 }
 
-func (s *exchangeAPI) listExchanges(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *exchangeAPI) listExchanges(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	rows := api.Rows[*topology.Exchange, exchangeJSON]{Names: func(x *topology.Exchange) []string { return []string{x.Name} }}
 	for _, vhost := range s.defs.Visible(r.Context(), p) {
 		s.defs.View(func(t *topology.Topology) { rows.List = append(rows.List, t.Exchanges(vhost)...) })
@@ -136,11 +132,7 @@ func (s *exchangeAPI) addTraffic(ctx context.Context, list []*exchangeJSON, vhos
 	}
 }
 
-func (s *exchangeAPI) getExchange(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *exchangeAPI) getExchange(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	name := spec.ExchangeName(p["exchange"])
 	var (
 		found  []*exchangeJSON

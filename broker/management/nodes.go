@@ -36,8 +36,8 @@ func (s *nodeAPI) routes() []api.Route {
 	forget := s.forgetting(s.forgetNode, false, "whether the node is stopped, and whether a queue group needs it")
 	earlier := s.forgetting(s.removals.forgetDirectories, true, "whether a queue group needs an earlier data directory of the node")
 	return []api.Route{
-		{Match: "GET /api/nodes", Tag: api.Monitoring, Handler: s.listNodes, Query: api.Listing + api.Sampling, Response: []Node{}},
-		{Match: "GET /api/nodes/{node}", Tag: api.Monitoring, Handler: s.getNode, Query: "columns " + api.Sampling, Response: Node{}},
+		{Match: "GET /api/nodes", Tag: api.Monitoring, Handler: sampled(s.listNodes), Query: api.Listing + api.Sampling, Response: []Node{}},
+		{Match: "GET /api/nodes/{node}", Tag: api.Monitoring, Handler: sampled(s.getNode), Query: "columns " + api.Sampling, Response: Node{}},
 		{
 			Match: "GET /api/nodes/{node}/memory", Tag: api.Monitoring,
 			Handler: s.nodeMemory(false), Query: "columns", Response: map[string]map[string]any{},
@@ -271,19 +271,11 @@ func (s *nodeAPI) sampledNodes(ctx context.Context, sampling stats.Ranges) []Nod
 	return list
 }
 
-func (s *nodeAPI) listNodes(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *nodeAPI) listNodes(w http.ResponseWriter, r *http.Request, _ api.Params, sampling stats.Ranges) error {
 	return api.ReplyList(w, r, s.sampledNodes(r.Context(), sampling))
 }
 
-func (s *nodeAPI) getNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *nodeAPI) getNode(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	for _, n := range s.sampledNodes(r.Context(), sampling) {
 		if n.Name == p["node"] {
 			return api.ReplyOne(w, r, n)

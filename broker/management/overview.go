@@ -36,7 +36,7 @@ func (s *overviewAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/overview", Tag: api.Management,
-			Cost: api.Total, Unreserved: true, Handler: s.overview, Query: "columns disable_stats enable_queue_totals " + api.Sampling, Response: overviewJSON{},
+			Cost: api.Total, Unreserved: true, Handler: sampled(s.overview), Query: "columns disable_stats enable_queue_totals " + api.Sampling, Response: overviewJSON{},
 		},
 		{Match: "GET /api/warren/message-sizes", Tag: api.Monitoring, Handler: s.messageSizes, Query: api.Listing, Response: []class{}},
 	}
@@ -122,11 +122,7 @@ type objectTotals struct {
 	Streams     int `json:"streams"` // included in Queues
 }
 
-func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Params, sampling stats.Ranges) error {
 	global, basic := s.observer.Retention()
 	ctx, query, caller := r.Context(), r.URL.Query(), api.CallerOf(r.Context())
 	pair := s.health().Pair
@@ -141,6 +137,7 @@ func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Par
 	}
 	visible := s.defs.VHosts(caller.CanSeeVHost)
 	sum := clusterTotals(ctx, s.peers, nodequery.Request{Ranges: sampling, VHosts: visible, Sum: true})
+	var err error
 	if o.ObjectTotals, err = s.countObjects(ctx, visible, &sum); err != nil {
 		return err
 	}

@@ -20,11 +20,7 @@ import (
 // Listings operate on a list of queue names (queuesort.go). Details and current statistics are fetched only for the queues in the response,
 // one batch at a time.
 
-func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	query := r.URL.Query()
 	if query.Get("page") != "" {
 		return s.pageQueues(w, r, p, sampling)
@@ -257,11 +253,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000-07:00") }
 
 // userQueues lists the queues declared by a user. It includes only virtual hosts accessible to the caller.
-func (s *queueAPI) userQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *queueAPI) userQueues(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	var declared []queueName
 	s.eachQueue(s.queueNames(r.Context(), nil), func(_ *topology.Topology, _ int, q *topology.Queue) {
 		if q.User == p["user"] {

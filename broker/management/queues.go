@@ -45,12 +45,12 @@ func (s *queueAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/queues /api/queues/detailed /api/queues/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Cost: api.Total, Handler: s.listQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals exclude_streams " + api.Sampling,
+			Cost: api.Total, Handler: sampled(s.listQueues), Query: api.Listing + "disable_stats effective_settings enable_queue_totals exclude_streams " + api.Sampling,
 			Response: []queueJSON{},
 		},
 		{
 			Match: "GET /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Result, Handler: s.getQueue, Query: "columns effective_settings " + api.Sampling, Response: queueJSON{},
+			Cost: api.Result, Handler: sampled(s.getQueue), Query: "columns effective_settings " + api.Sampling, Response: queueJSON{},
 		},
 		{
 			Match: "PUT /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
@@ -58,23 +58,34 @@ func (s *queueAPI) routes() []api.Route {
 		},
 		{
 			Match: "DELETE /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Cost: api.Result, DryRun: api.Sandboxed, Handler: s.deleteQueue, Query: "if-empty if-unused force",
+			Cost: api.Result, DryRun: api.Sandboxed, Handler: ofQueue(s.defs, s.deleteQueue), Query: "if-empty if-unused force",
 		},
-		{Match: "DELETE /api/queues/{vhost}/{queue}/contents", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.purgeQueue},
+		{Match: "DELETE /api/queues/{vhost}/{queue}/contents", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: ofQueue(s.defs, s.purgeQueue)},
 		{Match: "PUT /api/queues/{vhost}/{queue}/pause", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.pauseQueue(true)},
 		{Match: "PUT /api/queues/{vhost}/{queue}/resume", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed, Handler: s.pauseQueue(false)},
 		{
 			Match: "POST /api/queues/{vhost}/{queue}/actions", Tag: api.Administrator, VHost: api.VHostAccess,
-			DryRun: api.AccessOnly, Handler: s.queueAction, Body: "action:string!",
+			DryRun: api.AccessOnly, Handler: ofQueue(s.defs, s.queueAction), Body: "action:string!",
 		},
 		{
 			Match: "GET /api/users/{user}/queues", Tag: api.Management,
-			Cost: api.Total, Handler: s.userQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals " + api.Sampling, Response: []queueJSON{},
+			Cost: api.Total, Handler: sampled(s.userQueues), Query: api.Listing + "disable_stats effective_settings enable_queue_totals " + api.Sampling, Response: []queueJSON{},
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/explain", Tag: api.Management, VHost: api.VHostAccess,
 			Cost: api.Total, Unreserved: true, Handler: s.explain, Response: explainJSON{},
 		},
+	}
+}
+
+// ofQueue returns a handler that calls serve with the queue named in the path.
+func ofQueue(defs api.Catalog, serve func(http.ResponseWriter, *http.Request, topology.Queue) error) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		q, err := defs.FindQueue(p)
+		if err != nil {
+			return err
+		}
+		return serve(w, r, q)
 	}
 }
 
@@ -303,11 +314,7 @@ func policyName(p *policy.Policy) *string {
 	return &p.Name
 }
 
-func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	q, err := s.defs.FindQueue(p)
 	if err != nil {
 		return err
@@ -365,11 +372,7 @@ func (s *queueAPI) addDetails(j *queueJSON, q *topology.Queue, consumers []Consu
 	j.queueDetails = &details
 }
 
-func (s *queueAPI) deleteQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	q, err := s.defs.FindQueue(p)
-	if err != nil {
-		return err
-	}
+func (s *queueAPI) deleteQueue(w http.ResponseWriter, r *http.Request, q topology.Queue) error {
 	query := r.URL.Query()
 	return s.operations.Perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
 		_, err := session.DeleteQueue(r.Context(), q.Name, query.Get("if-unused") == "true", query.Get("if-empty") == "true")
@@ -377,11 +380,7 @@ func (s *queueAPI) deleteQueue(w http.ResponseWriter, r *http.Request, p api.Par
 	})
 }
 
-func (s *queueAPI) purgeQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	q, err := s.defs.FindQueue(p)
-	if err != nil {
-		return err
-	}
+func (s *queueAPI) purgeQueue(w http.ResponseWriter, r *http.Request, q topology.Queue) error {
 	return s.operations.Perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
 		n, err := session.Purge(r.Context(), q.Name)
 		if err == nil {
@@ -392,10 +391,7 @@ func (s *queueAPI) purgeQueue(w http.ResponseWriter, r *http.Request, p api.Para
 }
 
 // queueAction rejects every action, as RabbitMQ 4 does. Actions existed only for classic mirrored queues.
-func (s *queueAPI) queueAction(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if _, err := s.defs.FindQueue(p); err != nil {
-		return err
-	}
+func (s *queueAPI) queueAction(_ http.ResponseWriter, r *http.Request, _ topology.Queue) error {
 	f, err := api.Body(r, "action")
 	if err != nil {
 		return err
@@ -449,11 +445,7 @@ func (s *queueAPI) pauseQueue(paused bool) api.Handler {
 	if paused {
 		event = "queue.paused"
 	}
-	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
-		q, err := s.defs.FindQueue(p)
-		if err != nil {
-			return err
-		}
+	return ofQueue(s.defs, func(w http.ResponseWriter, r *http.Request, q topology.Queue) error {
 		if err := api.CheckAccess(r, auth.Configure, auth.Resource{VHost: q.VHost, Name: q.Name}); err != nil {
 			return err
 		}
@@ -470,5 +462,5 @@ func (s *queueAPI) pauseQueue(paused bool) api.Handler {
 			return err
 		}
 		return api.Done(w, false)
-	}
+	})
 }

@@ -29,7 +29,7 @@ func (s *replicaAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/queues/quorum/{vhost}/{queue}/status", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.quorumStatus, Response: []replicaJSON{},
+			Handler: ofQueue(s.defs, s.quorumStatus), Response: []replicaJSON{},
 		},
 		{
 			Match: "POST /api/queues/quorum/{vhost}/{queue}/replicas/add",
@@ -120,11 +120,7 @@ type failure struct {
 	Reason string `json:"reason"`
 }
 
-func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	q, err := s.defs.FindQueue(p)
-	if err != nil {
-		return err
-	}
+func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, q topology.Queue) error {
 	if q.Group == 0 {
 		return &api.Error{Status: http.StatusServiceUnavailable, Code: errcode.NotReplicated, Body: failure{"failed", notReplicated}}
 	}
@@ -135,11 +131,7 @@ func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.
 // changeReplicas returns a handler that applies the change function to a queue's group. The URL path names the queue, and the request body
 // names the node.
 func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.Context, uint64, string) error) api.Handler {
-	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
-		q, err := s.defs.FindQueue(p)
-		if err != nil {
-			return err
-		}
+	return ofQueue(s.defs, func(w http.ResponseWriter, r *http.Request, q topology.Queue) error {
 		node, err := nodeIn(r)
 		if err != nil {
 			return err
@@ -156,7 +148,7 @@ func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.C
 			return nil
 		}
 		return api.Done(w, false)
-	}
+	})
 }
 
 // nodeIn returns the node name from the request body.

@@ -44,6 +44,17 @@ func (d *details) add(other *details) {
 // samplesMax is the maximum number of sample intervals per request, as in RabbitMQ.
 const samplesMax = 500
 
+// sampled returns a handler that calls serve with the requested ranges of samples.
+func sampled(serve func(http.ResponseWriter, *http.Request, api.Params, stats.Ranges) error) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		sampling, err := ranges(r)
+		if err != nil {
+			return err
+		}
+		return serve(w, r, p, sampling)
+	}
+}
+
 // ranges parses the <family>_age and <family>_incr query parameters, which are in seconds. It ignores non-numeric values.
 func ranges(request *http.Request) (r stats.Ranges, err error) {
 	q, now := request.URL.Query(), time.Now()

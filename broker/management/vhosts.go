@@ -45,11 +45,11 @@ func (s *vhostAPI) routes() []api.Route {
 		},
 		{
 			Match: "GET /api/vhosts", Tag: api.Management,
-			Cost: api.Total, Handler: s.listVHosts, Query: api.Listing + "disable_stats " + api.Sampling, Response: []vhostJSON{},
+			Cost: api.Total, Handler: sampled(s.listVHosts), Query: api.Listing + "disable_stats " + api.Sampling, Response: []vhostJSON{},
 		},
 		{
 			Match: "GET /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.getVHost, Query: "columns " + api.Sampling, Response: vhostJSON{},
+			Handler: sampled(s.getVHost), Query: "columns " + api.Sampling, Response: vhostJSON{},
 		},
 		{
 			Match: "PUT /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
@@ -146,11 +146,7 @@ func (s *vhostAPI) showVHost(v *topology.VHost) vhostJSON {
 	}
 }
 
-func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Params, sampling stats.Ranges) error {
 	var responding map[string]bool
 	describe := func(ctx context.Context, names []string) ([]*vhostJSON, error) {
 		list, existing := make([]*vhostJSON, len(names)), make([]*vhostJSON, 0, len(names))
@@ -184,11 +180,7 @@ func (s *vhostAPI) findVHost(name string) (v topology.VHost, ok bool) {
 	return v, ok
 }
 
-func (s *vhostAPI) getVHost(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	sampling, err := ranges(r)
-	if err != nil {
-		return err
-	}
+func (s *vhostAPI) getVHost(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	v, ok := s.findVHost(p["vhost"])
 	if !ok {
 		return api.ErrMissing
