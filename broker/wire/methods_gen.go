@@ -251,8 +251,7 @@ func (m *ConnectionStart) append(b []byte) []byte {
 	b = appendOctet(b, m.VersionMinor)
 	b = appendTable(b, m.ServerProperties)
 	b = appendLongstr(b, m.Mechanisms)
-	b = appendLongstr(b, m.Locales)
-	return b
+	return appendLongstr(b, m.Locales)
 }
 
 // ConnectionStartOk is connection.start-ok.
@@ -280,8 +279,7 @@ func (m *ConnectionStartOk) append(b []byte) []byte {
 	b = appendTable(b, m.ClientProperties)
 	b = appendShortstr(b, m.Mechanism)
 	b = appendBytes(b, m.Response)
-	b = appendShortstr(b, m.Locale)
-	return b
+	return appendShortstr(b, m.Locale)
 }
 
 // ConnectionSecure is connection.secure.
@@ -300,8 +298,7 @@ func (m *ConnectionSecure) decode(d *decoder) {
 }
 
 func (m *ConnectionSecure) append(b []byte) []byte {
-	b = appendBytes(b, m.Challenge)
-	return b
+	return appendBytes(b, m.Challenge)
 }
 
 // ConnectionSecureOk is connection.secure-ok.
@@ -320,8 +317,7 @@ func (m *ConnectionSecureOk) decode(d *decoder) {
 }
 
 func (m *ConnectionSecureOk) append(b []byte) []byte {
-	b = appendBytes(b, m.Response)
-	return b
+	return appendBytes(b, m.Response)
 }
 
 // ConnectionTune is connection.tune.
@@ -346,8 +342,7 @@ func (m *ConnectionTune) decode(d *decoder) {
 func (m *ConnectionTune) append(b []byte) []byte {
 	b = appendShort(b, m.ChannelMax)
 	b = appendLong(b, m.FrameMax)
-	b = appendShort(b, m.Heartbeat)
-	return b
+	return appendShort(b, m.Heartbeat)
 }
 
 // ConnectionTuneOk is connection.tune-ok.
@@ -372,8 +367,7 @@ func (m *ConnectionTuneOk) decode(d *decoder) {
 func (m *ConnectionTuneOk) append(b []byte) []byte {
 	b = appendShort(b, m.ChannelMax)
 	b = appendLong(b, m.FrameMax)
-	b = appendShort(b, m.Heartbeat)
-	return b
+	return appendShort(b, m.Heartbeat)
 }
 
 // ConnectionOpen is connection.open.
@@ -398,8 +392,7 @@ func (m *ConnectionOpen) decode(d *decoder) {
 func (m *ConnectionOpen) append(b []byte) []byte {
 	b = appendShortstr(b, m.VirtualHost)
 	b = appendShortstr(b, m.Reserved1)
-	b = append(b, bit(m.Reserved2))
-	return b
+	return append(b, bit(m.Reserved2))
 }
 
 // ConnectionOpenOk is connection.open-ok.
@@ -418,8 +411,7 @@ func (m *ConnectionOpenOk) decode(d *decoder) {
 }
 
 func (m *ConnectionOpenOk) append(b []byte) []byte {
-	b = appendShortstr(b, m.Reserved1)
-	return b
+	return appendShortstr(b, m.Reserved1)
 }
 
 // ConnectionClose is connection.close.
@@ -447,13 +439,11 @@ func (m *ConnectionClose) append(b []byte) []byte {
 	b = appendShort(b, m.ReplyCode)
 	b = appendShortstr(b, m.ReplyText)
 	b = appendShort(b, m.ClassID)
-	b = appendShort(b, m.MethodID)
-	return b
+	return appendShort(b, m.MethodID)
 }
 
 // ConnectionCloseOk is connection.close-ok.
-type ConnectionCloseOk struct {
-}
+type ConnectionCloseOk struct{}
 
 // ID returns 10, 51.
 func (*ConnectionCloseOk) ID() (class, method uint16) { return 10, 51 }
@@ -481,13 +471,11 @@ func (m *ConnectionBlocked) decode(d *decoder) {
 }
 
 func (m *ConnectionBlocked) append(b []byte) []byte {
-	b = appendShortstr(b, m.Reason)
-	return b
+	return appendShortstr(b, m.Reason)
 }
 
 // ConnectionUnblocked is connection.unblocked.
-type ConnectionUnblocked struct {
-}
+type ConnectionUnblocked struct{}
 
 // ID returns 10, 61.
 func (*ConnectionUnblocked) ID() (class, method uint16) { return 10, 61 }
@@ -518,13 +506,11 @@ func (m *ConnectionUpdateSecret) decode(d *decoder) {
 
 func (m *ConnectionUpdateSecret) append(b []byte) []byte {
 	b = appendLongstr(b, m.NewSecret)
-	b = appendShortstr(b, m.Reason)
-	return b
+	return appendShortstr(b, m.Reason)
 }
 
 // ConnectionUpdateSecretOk is connection.update-secret-ok.
-type ConnectionUpdateSecretOk struct {
-}
+type ConnectionUpdateSecretOk struct{}
 
 // ID returns 10, 71.
 func (*ConnectionUpdateSecretOk) ID() (class, method uint16) { return 10, 71 }
@@ -552,8 +538,7 @@ func (m *ChannelOpen) decode(d *decoder) {
 }
 
 func (m *ChannelOpen) append(b []byte) []byte {
-	b = appendShortstr(b, m.Reserved1)
-	return b
+	return appendShortstr(b, m.Reserved1)
 }
 
 // ChannelOpenOk is channel.open-ok.
@@ -572,8 +557,7 @@ func (m *ChannelOpenOk) decode(d *decoder) {
 }
 
 func (m *ChannelOpenOk) append(b []byte) []byte {
-	b = appendLongstr(b, m.Reserved1)
-	return b
+	return appendLongstr(b, m.Reserved1)
 }
 
 // ChannelFlow is channel.flow.
@@ -592,8 +576,7 @@ func (m *ChannelFlow) decode(d *decoder) {
 }
 
 func (m *ChannelFlow) append(b []byte) []byte {
-	b = append(b, bit(m.Active))
-	return b
+	return append(b, bit(m.Active))
 }
 
 // ChannelFlowOk is channel.flow-ok.
@@ -612,8 +595,7 @@ func (m *ChannelFlowOk) decode(d *decoder) {
 }
 
 func (m *ChannelFlowOk) append(b []byte) []byte {
-	b = append(b, bit(m.Active))
-	return b
+	return append(b, bit(m.Active))
 }
 
 // ChannelClose is channel.close.
@@ -641,13 +623,11 @@ func (m *ChannelClose) append(b []byte) []byte {
 	b = appendShort(b, m.ReplyCode)
 	b = appendShortstr(b, m.ReplyText)
 	b = appendShort(b, m.ClassID)
-	b = appendShort(b, m.MethodID)
-	return b
+	return appendShort(b, m.MethodID)
 }
 
 // ChannelCloseOk is channel.close-ok.
-type ChannelCloseOk struct {
-}
+type ChannelCloseOk struct{}
 
 // ID returns 20, 41.
 func (*ChannelCloseOk) ID() (class, method uint16) { return 20, 41 }
@@ -687,8 +667,7 @@ func (m *AccessRequest) decode(d *decoder) {
 
 func (m *AccessRequest) append(b []byte) []byte {
 	b = appendShortstr(b, m.Realm)
-	b = append(b, bit(m.Exclusive)|bit(m.Passive)<<1|bit(m.Active)<<2|bit(m.Write)<<3|bit(m.Read)<<4)
-	return b
+	return append(b, bit(m.Exclusive)|bit(m.Passive)<<1|bit(m.Active)<<2|bit(m.Write)<<3|bit(m.Read)<<4)
 }
 
 // AccessRequestOk is access.request-ok.
@@ -707,8 +686,7 @@ func (m *AccessRequestOk) decode(d *decoder) {
 }
 
 func (m *AccessRequestOk) append(b []byte) []byte {
-	b = appendShort(b, m.Ticket)
-	return b
+	return appendShort(b, m.Ticket)
 }
 
 // ExchangeDeclare is exchange.declare.
@@ -748,13 +726,11 @@ func (m *ExchangeDeclare) append(b []byte) []byte {
 	b = appendShortstr(b, m.Exchange)
 	b = appendShortstr(b, m.Type)
 	b = append(b, bit(m.Passive)|bit(m.Durable)<<1|bit(m.AutoDelete)<<2|bit(m.Internal)<<3|bit(m.NoWait)<<4)
-	b = appendTable(b, m.Arguments)
-	return b
+	return appendTable(b, m.Arguments)
 }
 
 // ExchangeDeclareOk is exchange.declare-ok.
-type ExchangeDeclareOk struct {
-}
+type ExchangeDeclareOk struct{}
 
 // ID returns 40, 11.
 func (*ExchangeDeclareOk) ID() (class, method uint16) { return 40, 11 }
@@ -791,13 +767,11 @@ func (m *ExchangeDelete) decode(d *decoder) {
 func (m *ExchangeDelete) append(b []byte) []byte {
 	b = appendShort(b, m.Reserved1)
 	b = appendShortstr(b, m.Exchange)
-	b = append(b, bit(m.IfUnused)|bit(m.NoWait)<<1)
-	return b
+	return append(b, bit(m.IfUnused)|bit(m.NoWait)<<1)
 }
 
 // ExchangeDeleteOk is exchange.delete-ok.
-type ExchangeDeleteOk struct {
-}
+type ExchangeDeleteOk struct{}
 
 // ID returns 40, 21.
 func (*ExchangeDeleteOk) ID() (class, method uint16) { return 40, 21 }
@@ -840,13 +814,11 @@ func (m *ExchangeBind) append(b []byte) []byte {
 	b = appendShortstr(b, m.Source)
 	b = appendShortstr(b, m.RoutingKey)
 	b = append(b, bit(m.NoWait))
-	b = appendTable(b, m.Arguments)
-	return b
+	return appendTable(b, m.Arguments)
 }
 
 // ExchangeBindOk is exchange.bind-ok.
-type ExchangeBindOk struct {
-}
+type ExchangeBindOk struct{}
 
 // ID returns 40, 31.
 func (*ExchangeBindOk) ID() (class, method uint16) { return 40, 31 }
@@ -889,13 +861,11 @@ func (m *ExchangeUnbind) append(b []byte) []byte {
 	b = appendShortstr(b, m.Source)
 	b = appendShortstr(b, m.RoutingKey)
 	b = append(b, bit(m.NoWait))
-	b = appendTable(b, m.Arguments)
-	return b
+	return appendTable(b, m.Arguments)
 }
 
 // ExchangeUnbindOk is exchange.unbind-ok.
-type ExchangeUnbindOk struct {
-}
+type ExchangeUnbindOk struct{}
 
 // ID returns 40, 51.
 func (*ExchangeUnbindOk) ID() (class, method uint16) { return 40, 51 }
@@ -941,8 +911,7 @@ func (m *QueueDeclare) append(b []byte) []byte {
 	b = appendShort(b, m.Reserved1)
 	b = appendShortstr(b, m.Queue)
 	b = append(b, bit(m.Passive)|bit(m.Durable)<<1|bit(m.Exclusive)<<2|bit(m.AutoDelete)<<3|bit(m.NoWait)<<4)
-	b = appendTable(b, m.Arguments)
-	return b
+	return appendTable(b, m.Arguments)
 }
 
 // QueueDeclareOk is queue.declare-ok.
@@ -967,8 +936,7 @@ func (m *QueueDeclareOk) decode(d *decoder) {
 func (m *QueueDeclareOk) append(b []byte) []byte {
 	b = appendShortstr(b, m.Queue)
 	b = appendLong(b, m.MessageCount)
-	b = appendLong(b, m.ConsumerCount)
-	return b
+	return appendLong(b, m.ConsumerCount)
 }
 
 // QueueBind is queue.bind.
@@ -1002,13 +970,11 @@ func (m *QueueBind) append(b []byte) []byte {
 	b = appendShortstr(b, m.Exchange)
 	b = appendShortstr(b, m.RoutingKey)
 	b = append(b, bit(m.NoWait))
-	b = appendTable(b, m.Arguments)
-	return b
+	return appendTable(b, m.Arguments)
 }
 
 // QueueBindOk is queue.bind-ok.
-type QueueBindOk struct {
-}
+type QueueBindOk struct{}
 
 // ID returns 50, 21.
 func (*QueueBindOk) ID() (class, method uint16) { return 50, 21 }
@@ -1048,13 +1014,11 @@ func (m *QueueUnbind) append(b []byte) []byte {
 	b = appendShortstr(b, m.Queue)
 	b = appendShortstr(b, m.Exchange)
 	b = appendShortstr(b, m.RoutingKey)
-	b = appendTable(b, m.Arguments)
-	return b
+	return appendTable(b, m.Arguments)
 }
 
 // QueueUnbindOk is queue.unbind-ok.
-type QueueUnbindOk struct {
-}
+type QueueUnbindOk struct{}
 
 // ID returns 50, 51.
 func (*QueueUnbindOk) ID() (class, method uint16) { return 50, 51 }
@@ -1088,8 +1052,7 @@ func (m *QueuePurge) decode(d *decoder) {
 func (m *QueuePurge) append(b []byte) []byte {
 	b = appendShort(b, m.Reserved1)
 	b = appendShortstr(b, m.Queue)
-	b = append(b, bit(m.NoWait))
-	return b
+	return append(b, bit(m.NoWait))
 }
 
 // QueuePurgeOk is queue.purge-ok.
@@ -1108,8 +1071,7 @@ func (m *QueuePurgeOk) decode(d *decoder) {
 }
 
 func (m *QueuePurgeOk) append(b []byte) []byte {
-	b = appendLong(b, m.MessageCount)
-	return b
+	return appendLong(b, m.MessageCount)
 }
 
 // QueueDelete is queue.delete.
@@ -1139,8 +1101,7 @@ func (m *QueueDelete) decode(d *decoder) {
 func (m *QueueDelete) append(b []byte) []byte {
 	b = appendShort(b, m.Reserved1)
 	b = appendShortstr(b, m.Queue)
-	b = append(b, bit(m.IfUnused)|bit(m.IfEmpty)<<1|bit(m.NoWait)<<2)
-	return b
+	return append(b, bit(m.IfUnused)|bit(m.IfEmpty)<<1|bit(m.NoWait)<<2)
 }
 
 // QueueDeleteOk is queue.delete-ok.
@@ -1159,8 +1120,7 @@ func (m *QueueDeleteOk) decode(d *decoder) {
 }
 
 func (m *QueueDeleteOk) append(b []byte) []byte {
-	b = appendLong(b, m.MessageCount)
-	return b
+	return appendLong(b, m.MessageCount)
 }
 
 // BasicQos is basic.qos.
@@ -1185,13 +1145,11 @@ func (m *BasicQos) decode(d *decoder) {
 func (m *BasicQos) append(b []byte) []byte {
 	b = appendLong(b, m.PrefetchSize)
 	b = appendShort(b, m.PrefetchCount)
-	b = append(b, bit(m.Global))
-	return b
+	return append(b, bit(m.Global))
 }
 
 // BasicQosOk is basic.qos-ok.
-type BasicQosOk struct {
-}
+type BasicQosOk struct{}
 
 // ID returns 60, 11.
 func (*BasicQosOk) ID() (class, method uint16) { return 60, 11 }
@@ -1238,8 +1196,7 @@ func (m *BasicConsume) append(b []byte) []byte {
 	b = appendShortstr(b, m.Queue)
 	b = appendShortstr(b, m.ConsumerTag)
 	b = append(b, bit(m.NoLocal)|bit(m.NoAck)<<1|bit(m.Exclusive)<<2|bit(m.NoWait)<<3)
-	b = appendTable(b, m.Arguments)
-	return b
+	return appendTable(b, m.Arguments)
 }
 
 // BasicConsumeOk is basic.consume-ok.
@@ -1258,8 +1215,7 @@ func (m *BasicConsumeOk) decode(d *decoder) {
 }
 
 func (m *BasicConsumeOk) append(b []byte) []byte {
-	b = appendShortstr(b, m.ConsumerTag)
-	return b
+	return appendShortstr(b, m.ConsumerTag)
 }
 
 // BasicCancel is basic.cancel.
@@ -1281,8 +1237,7 @@ func (m *BasicCancel) decode(d *decoder) {
 
 func (m *BasicCancel) append(b []byte) []byte {
 	b = appendShortstr(b, m.ConsumerTag)
-	b = append(b, bit(m.NoWait))
-	return b
+	return append(b, bit(m.NoWait))
 }
 
 // BasicCancelOk is basic.cancel-ok.
@@ -1301,8 +1256,7 @@ func (m *BasicCancelOk) decode(d *decoder) {
 }
 
 func (m *BasicCancelOk) append(b []byte) []byte {
-	b = appendShortstr(b, m.ConsumerTag)
-	return b
+	return appendShortstr(b, m.ConsumerTag)
 }
 
 // BasicPublish is basic.publish.
@@ -1333,8 +1287,7 @@ func (m *BasicPublish) append(b []byte) []byte {
 	b = appendShort(b, m.Reserved1)
 	b = appendShortstr(b, m.Exchange)
 	b = appendShortstr(b, m.RoutingKey)
-	b = append(b, bit(m.Mandatory)|bit(m.Immediate)<<1)
-	return b
+	return append(b, bit(m.Mandatory)|bit(m.Immediate)<<1)
 }
 
 // BasicReturn is basic.return.
@@ -1362,8 +1315,7 @@ func (m *BasicReturn) append(b []byte) []byte {
 	b = appendShort(b, m.ReplyCode)
 	b = appendShortstr(b, m.ReplyText)
 	b = appendShortstr(b, m.Exchange)
-	b = appendShortstr(b, m.RoutingKey)
-	return b
+	return appendShortstr(b, m.RoutingKey)
 }
 
 // BasicDeliver is basic.deliver.
@@ -1394,8 +1346,7 @@ func (m *BasicDeliver) append(b []byte) []byte {
 	b = appendLonglong(b, m.DeliveryTag)
 	b = append(b, bit(m.Redelivered))
 	b = appendShortstr(b, m.Exchange)
-	b = appendShortstr(b, m.RoutingKey)
-	return b
+	return appendShortstr(b, m.RoutingKey)
 }
 
 // BasicGet is basic.get.
@@ -1420,8 +1371,7 @@ func (m *BasicGet) decode(d *decoder) {
 func (m *BasicGet) append(b []byte) []byte {
 	b = appendShort(b, m.Reserved1)
 	b = appendShortstr(b, m.Queue)
-	b = append(b, bit(m.NoAck))
-	return b
+	return append(b, bit(m.NoAck))
 }
 
 // BasicGetOk is basic.get-ok.
@@ -1452,8 +1402,7 @@ func (m *BasicGetOk) append(b []byte) []byte {
 	b = append(b, bit(m.Redelivered))
 	b = appendShortstr(b, m.Exchange)
 	b = appendShortstr(b, m.RoutingKey)
-	b = appendLong(b, m.MessageCount)
-	return b
+	return appendLong(b, m.MessageCount)
 }
 
 // BasicGetEmpty is basic.get-empty.
@@ -1472,8 +1421,7 @@ func (m *BasicGetEmpty) decode(d *decoder) {
 }
 
 func (m *BasicGetEmpty) append(b []byte) []byte {
-	b = appendShortstr(b, m.Reserved1)
-	return b
+	return appendShortstr(b, m.Reserved1)
 }
 
 // BasicAck is basic.ack.
@@ -1495,8 +1443,7 @@ func (m *BasicAck) decode(d *decoder) {
 
 func (m *BasicAck) append(b []byte) []byte {
 	b = appendLonglong(b, m.DeliveryTag)
-	b = append(b, bit(m.Multiple))
-	return b
+	return append(b, bit(m.Multiple))
 }
 
 // BasicReject is basic.reject.
@@ -1518,8 +1465,7 @@ func (m *BasicReject) decode(d *decoder) {
 
 func (m *BasicReject) append(b []byte) []byte {
 	b = appendLonglong(b, m.DeliveryTag)
-	b = append(b, bit(m.Requeue))
-	return b
+	return append(b, bit(m.Requeue))
 }
 
 // BasicRecoverAsync is basic.recover-async.
@@ -1538,8 +1484,7 @@ func (m *BasicRecoverAsync) decode(d *decoder) {
 }
 
 func (m *BasicRecoverAsync) append(b []byte) []byte {
-	b = append(b, bit(m.Requeue))
-	return b
+	return append(b, bit(m.Requeue))
 }
 
 // BasicRecover is basic.recover.
@@ -1558,13 +1503,11 @@ func (m *BasicRecover) decode(d *decoder) {
 }
 
 func (m *BasicRecover) append(b []byte) []byte {
-	b = append(b, bit(m.Requeue))
-	return b
+	return append(b, bit(m.Requeue))
 }
 
 // BasicRecoverOk is basic.recover-ok.
-type BasicRecoverOk struct {
-}
+type BasicRecoverOk struct{}
 
 // ID returns 60, 111.
 func (*BasicRecoverOk) ID() (class, method uint16) { return 60, 111 }
@@ -1598,13 +1541,11 @@ func (m *BasicNack) decode(d *decoder) {
 
 func (m *BasicNack) append(b []byte) []byte {
 	b = appendLonglong(b, m.DeliveryTag)
-	b = append(b, bit(m.Multiple)|bit(m.Requeue)<<1)
-	return b
+	return append(b, bit(m.Multiple)|bit(m.Requeue)<<1)
 }
 
 // TxSelect is tx.select.
-type TxSelect struct {
-}
+type TxSelect struct{}
 
 // ID returns 90, 10.
 func (*TxSelect) ID() (class, method uint16) { return 90, 10 }
@@ -1617,8 +1558,7 @@ func (*TxSelect) decode(*decoder) {}
 func (*TxSelect) append(b []byte) []byte { return b }
 
 // TxSelectOk is tx.select-ok.
-type TxSelectOk struct {
-}
+type TxSelectOk struct{}
 
 // ID returns 90, 11.
 func (*TxSelectOk) ID() (class, method uint16) { return 90, 11 }
@@ -1631,8 +1571,7 @@ func (*TxSelectOk) decode(*decoder) {}
 func (*TxSelectOk) append(b []byte) []byte { return b }
 
 // TxCommit is tx.commit.
-type TxCommit struct {
-}
+type TxCommit struct{}
 
 // ID returns 90, 20.
 func (*TxCommit) ID() (class, method uint16) { return 90, 20 }
@@ -1645,8 +1584,7 @@ func (*TxCommit) decode(*decoder) {}
 func (*TxCommit) append(b []byte) []byte { return b }
 
 // TxCommitOk is tx.commit-ok.
-type TxCommitOk struct {
-}
+type TxCommitOk struct{}
 
 // ID returns 90, 21.
 func (*TxCommitOk) ID() (class, method uint16) { return 90, 21 }
@@ -1659,8 +1597,7 @@ func (*TxCommitOk) decode(*decoder) {}
 func (*TxCommitOk) append(b []byte) []byte { return b }
 
 // TxRollback is tx.rollback.
-type TxRollback struct {
-}
+type TxRollback struct{}
 
 // ID returns 90, 30.
 func (*TxRollback) ID() (class, method uint16) { return 90, 30 }
@@ -1673,8 +1610,7 @@ func (*TxRollback) decode(*decoder) {}
 func (*TxRollback) append(b []byte) []byte { return b }
 
 // TxRollbackOk is tx.rollback-ok.
-type TxRollbackOk struct {
-}
+type TxRollbackOk struct{}
 
 // ID returns 90, 31.
 func (*TxRollbackOk) ID() (class, method uint16) { return 90, 31 }
@@ -1702,13 +1638,11 @@ func (m *ConfirmSelect) decode(d *decoder) {
 }
 
 func (m *ConfirmSelect) append(b []byte) []byte {
-	b = append(b, bit(m.NoWait))
-	return b
+	return append(b, bit(m.NoWait))
 }
 
 // ConfirmSelectOk is confirm.select-ok.
-type ConfirmSelectOk struct {
-}
+type ConfirmSelectOk struct{}
 
 // ID returns 85, 11.
 func (*ConfirmSelectOk) ID() (class, method uint16) { return 85, 11 }

@@ -64,11 +64,8 @@ func writeMethods(w *bytes.Buffer, s *spec) {
 
 func writeMethod(w *bytes.Buffer, c class, m method) {
 	name, wireName := goName(c.Name)+goName(m.Name), c.Name+"."+m.Name
-	fmt.Fprintf(w, "\n// %s is %s.\ntype %s struct {\n", name, wireName, name)
-	for _, f := range m.Fields {
-		fmt.Fprintf(w, "%s %s\n", goName(f.Name), goTypes[f.kind()])
-	}
-	fmt.Fprint(w, "}\n\n")
+	fields := xslices.Map(m.Fields, func(f field) string { return "\n" + goName(f.Name) + " " + goTypes[f.kind()] })
+	fmt.Fprintf(w, "\n// %s is %s.\ntype %s struct{%s}\n\n", name, wireName, name, strings.Join(fields, ""))
 	fmt.Fprintf(w, "// ID returns %d, %d.\nfunc (*%s) ID() (class, method uint16) { return %d, %d }\n\n", c.Index, m.Index, name, c.Index, m.Index)
 	fmt.Fprintf(w, "// Name returns %q.\nfunc (*%s) Name() string { return %q }\n\n", wireName, name, wireName)
 	if len(m.Fields) == 0 {
@@ -76,7 +73,7 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 		return
 	}
 	fmt.Fprintf(w, "func (m *%s) decode(d *decoder) {\n", name)
-	writeFields(w, m.Fields, writeDecodeBits, func(f field) {
+	forFields(m.Fields, func(bits []field) { writeDecodeBits(w, bits) }, func(f field) {
 		read := f.kind()
 		if c.Name == "basic" && f.Name == "routing-key" {
 			read = "messageKey"
@@ -84,15 +81,19 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 		fmt.Fprintf(w, "m.%s = d.%s()\n", goName(f.Name), read)
 	})
 	fmt.Fprintf(w, "}\n\nfunc (m *%s) append(b []byte) []byte {\n", name)
-	writeFields(w, m.Fields, writeAppendBits, func(f field) {
-		fmt.Fprintf(w, "b = append%s(b, m.%s)\n", goName(f.kind()), goName(f.Name))
+	var calls []string
+	forFields(m.Fields, func(bits []field) { calls = append(calls, appendBitsCall(bits)) }, func(f field) {
+		calls = append(calls, fmt.Sprintf("append%s(b, m.%s)", goName(f.kind()), goName(f.Name)))
 	})
-	fmt.Fprint(w, "return b\n}\n")
+	for _, call := range calls[:len(calls)-1] {
+		fmt.Fprintf(w, "b = %s\n", call)
+	}
+	fmt.Fprintf(w, "return %s\n}\n", calls[len(calls)-1])
 }
 
-// writeFields generates code for the fields. Consecutive bit fields, which are packed on the wire, go to the first callback as a group.
+// forFields visits the fields in order. Consecutive bit fields, which are packed on the wire, go to the first callback as a group.
 // Every other field goes to the second callback.
-func writeFields(w *bytes.Buffer, fields []field, bits func(*bytes.Buffer, []field), one func(field)) {
+func forFields(fields []field, bits func([]field), one func(field)) {
 	for len(fields) > 0 {
 		if fields[0].Type != "bit" {
 			one(fields[0])
@@ -103,7 +104,7 @@ func writeFields(w *bytes.Buffer, fields []field, bits func(*bytes.Buffer, []fie
 		for n < len(fields) && n < 8 && fields[n].Type == "bit" {
 			n++
 		}
-		bits(w, fields[:n])
+		bits(fields[:n])
 		fields = fields[n:]
 	}
 }
@@ -119,7 +120,7 @@ func writeDecodeBits(w *bytes.Buffer, fields []field) {
 	}
 }
 
-func writeAppendBits(w *bytes.Buffer, fields []field) {
+func appendBitsCall(fields []field) string {
 	var terms []string
 	for i, f := range fields {
 		term := "bit(m." + goName(f.Name) + ")"
@@ -128,5 +129,5 @@ func writeAppendBits(w *bytes.Buffer, fields []field) {
 		}
 		terms = append(terms, term)
 	}
-	fmt.Fprintf(w, "b = append(b, %s)\n", strings.Join(terms, "|"))
+	return fmt.Sprintf("append(b, %s)", strings.Join(terms, "|"))
 }
