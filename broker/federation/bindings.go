@@ -9,6 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // boundFrom is the binding argument that records which links propagated a binding, most recent first.
@@ -38,9 +40,6 @@ type bindingChanges struct{ add, remove []*upstreamBinding }
 
 // update compares the local exchange's current bindings with those already copied, and returns the changes to make on the upstream.
 func (c *bindingCopier) update(current []*topology.Binding) (changes bindingChanges) {
-	if c.copies == nil {
-		c.copies = make(map[string]*upstreamBinding)
-	}
 	gone := c.local
 	c.local = make(map[*topology.Binding]*upstreamBinding, len(current))
 	var added []*topology.Binding
@@ -61,7 +60,7 @@ func (c *bindingCopier) update(current []*topology.Binding) (changes bindingChan
 		}
 		copied.users++
 		if copied.users == 1 {
-			c.copies[copied.identity] = copied
+			xmaps.Put(&c.copies, copied.identity, copied)
 			changes.add = append(changes.add, copied)
 		}
 	}
@@ -118,11 +117,7 @@ func wireValue(value any) any {
 	case map[string]any:
 		return wireTable(v)
 	case []any:
-		list := make([]any, len(v))
-		for i := range v {
-			list[i] = wireValue(v[i])
-		}
-		return list
+		return xslices.Map(v, wireValue)
 	}
 	return value
 }
@@ -140,10 +135,7 @@ func (w *bindingWatchers) watch(x exchangeName) (changed <-chan struct{}, stop f
 	c := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.exchanges == nil {
-		w.exchanges = make(map[exchangeName][]chan struct{})
-	}
-	w.exchanges[x] = append(w.exchanges[x], c)
+	xmaps.Put(&w.exchanges, x, append(w.exchanges[x], c))
 	return c, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/selector"
 	"github.com/warrenmq/warren/broker/selector/jms"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // The cost of filtering ("work") is counted in steps. A step takes a few nanoseconds at most.
@@ -74,10 +75,7 @@ func CompileWithStream(text string, stream *Stream) (*Filter, error) {
 	f := &Filter{expr: parsed.Expr, size: len(text), fields: selector.NewFields(len(parsed.Names)), headers: make(map[string]int)}
 	if stream != nil {
 		f.needHeader(StreamValueHeader) // added first, so its index in f.encoded is 0
-		f.streamValues, f.unfiltered = make(map[string]bool, len(stream.Values)), stream.Unfiltered
-		for _, v := range stream.Values {
-			f.streamValues[v] = true
-		}
+		f.streamValues, f.unfiltered = xmaps.SetOf(stream.Values), stream.Unfiltered
 	}
 	for _, name := range parsed.Names {
 		p, only := propertyNamed(name)

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/selector/sql"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // sections holds the AMQP 1.0 values of the message that a Set is examining.
@@ -66,11 +67,8 @@ func (s *sections) reader(name sql.Name) reader {
 	}
 	at, ok := s.needed[name.Field]
 	if !ok {
-		if s.needed == nil {
-			s.needed = make(map[string]int)
-		}
-		at = len(s.application)
-		s.needed[name.Field], s.application = at, append(s.application, nil)
+		at, s.application = len(s.application), append(s.application, nil)
+		xmaps.Put(&s.needed, name.Field, at)
 	}
 	return func(s *sections, f *selector.Fields, i int) { setValue(f, i, s.application[at]) }
 }

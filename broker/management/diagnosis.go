@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // nodeReports holds the nodes' responses to the queries of one report.
@@ -88,10 +89,7 @@ func (s *stuckAPI) troubledQueues(ctx context.Context, parts []nodeFacts) (list 
 	}
 	slices.SortFunc(all, func(a, b queueFacts) int { return cmp.Or(cmp.Compare(b.Length, a.Length), cmp.Compare(a.ID, b.ID)) })
 	all = slices.CompactFunc(all, func(a, b queueFacts) bool { return a.ID == b.ID }) // an old and a new leader may both report a queue
-	ids := make([]queue.ID, len(all))
-	for i := range all {
-		ids[i] = all[i].ID
-	}
+	ids := xslices.Map(all, func(q queueFacts) queue.ID { return q.ID })
 	publishers, consumers := make(map[queue.ID][]doctor.Client), make(map[QueueName][]doctor.Client)
 	var queries sync.WaitGroup
 	queries.Go(func() {

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // exchangeAPI serves exchanges.
@@ -105,9 +106,7 @@ func (s *exchangeAPI) listExchanges(w http.ResponseWriter, r *http.Request, p ap
 // addTraffic fills in the message statistics of exchanges, summed over all nodes.
 func (s *exchangeAPI) addTraffic(ctx context.Context, list []*exchangeJSON, vhost string, sampling stats.Ranges) {
 	request := nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: sampling}
-	for _, x := range list {
-		request.Exchanges = append(request.Exchanges, stats.ExchangeName{VHost: x.VHost, Name: x.Name})
-	}
+	request.Exchanges = xslices.Map(list, func(x *exchangeJSON) stats.ExchangeName { return stats.ExchangeName{VHost: x.VHost, Name: x.Name} })
 	sums := make(map[stats.ExchangeName]*stats.Figures)
 	var reports []observe.Coverage
 	for _, a := range s.peers.Query(ctx, request) {

@@ -241,11 +241,7 @@ func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *to
 		for _, vhost := range vhosts {
 			queues := inVHost(names, vhost)
 			n.Queues += len(queues)
-			for _, q := range queues {
-				if q.stream {
-					n.Streams++
-				}
-			}
+			n.Streams += xslices.Count(queues, func(q queueName) bool { return q.stream })
 			n.Exchanges += t.ExchangeCount(vhost)
 		}
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // groupAPI serves the routes for cluster status, queue group status and forced recovery.
@@ -217,12 +218,7 @@ func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Para
 	c := s.assess(views).Cluster
 	all.Tolerance, all.Health = tolerance(c), clusterHealth(c)
 	for _, n := range views {
-		leads := 0
-		for _, g := range n.Groups {
-			if g.Leading {
-				leads++
-			}
-		}
+		leads := xslices.Count(n.Groups, func(g GroupMember) bool { return g.Leading })
 		node := c.Node(n.Node)
 		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime, n.Transactions, n.Clock, node.State, node.Reason})
 		all.Sight[n.Node], all.RoundTrips[n.Node] = make(map[string]bool), make(map[string]float64)

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/streams"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // streamListRoutes returns the routes that list streams, find their offsets by time, and tell which actions are allowed.
@@ -25,12 +26,7 @@ func (s *Server) streamListRoutes(defs api.Catalog, peers nodequery.Client) []ap
 
 // minReplicas returns 0 for an unknown group.
 func (s *Server) minReplicas(group uint64) int {
-	for _, g := range s.cfg.Nodes.Groups() {
-		if g.ID == group {
-			return g.MinSize
-		}
-	}
-	return 0
+	return xslices.Find(s.cfg.Nodes.Groups(), func(g GroupPlan) bool { return g.ID == group }).MinSize
 }
 
 // streamIDs implements streams.List.IDs.

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
 	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // stuckAPI serves the doctor's report, and lists the queues and clients that are stalling message flow.
@@ -397,10 +398,7 @@ func (s *stuckAPI) largest(values []leader.Value, vhosts []string, limit int) (f
 }
 
 func (s *stuckAPI) stuckQueues(ctx context.Context, found []queueName) (list []stuckQueue) {
-	ids := make([]queue.ID, len(found))
-	for i := range found {
-		ids[i] = found[i].id
-	}
+	ids := xslices.Map(found, func(q queueName) queue.ID { return q.id })
 	byID := make(map[queue.ID]observe.Queue)
 	for _, q := range s.observer.Queues(ctx, ids, &stats.Ranges{}) {
 		byID[q.Queue] = q

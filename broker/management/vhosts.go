@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // vhostAPI serves virtual hosts and their tracing.
@@ -106,10 +107,7 @@ func (s *vhostAPI) addClusterState(list []*vhostJSON, responded map[string]bool)
 
 // addActivity fills in the cluster state of virtual hosts, and their statistics, summed over all nodes.
 func (s *vhostAPI) addActivity(ctx context.Context, list []*vhostJSON, sampling stats.Ranges) {
-	request := nodequery.Request{Ranges: sampling}
-	for _, j := range list {
-		request.VHosts = append(request.VHosts, j.Name)
-	}
+	request := nodequery.Request{Ranges: sampling, VHosts: xslices.Map(list, func(j *vhostJSON) string { return j.Name })}
 	all := clusterTotals(ctx, s.peers, request)
 	s.addClusterState(list, all.responded)
 	for i := range list {

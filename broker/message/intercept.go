@@ -2,6 +2,7 @@ package message
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
@@ -78,12 +79,7 @@ func flagsOf(properties []byte) wire.PropertyFlags {
 }
 
 func hasHeader(p *wire.PropertyPieces, name string) bool {
-	for _, h := range p.Headers {
-		if h.Key == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.Headers, func(h wire.Entry) bool { return h.Key == name })
 }
 
 // replaceHeader sets a header and removes any other headers of that name, which a client library might read instead of the new value.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // event holds the RabbitMQ metric names under which one kind of message event (stats.Event) is counted.
@@ -104,10 +105,7 @@ func (f *Families) protocol(protocol string, s *stats.Protocol) {
 
 func (f *Families) sizes(protocol string, s *stats.Protocol) {
 	sizes := s.Sizes.Read()
-	bounds := make([]float64, len(stats.SizeBounds))
-	for i, b := range stats.SizeBounds {
-		bounds[i] = float64(b)
-	}
+	bounds := xslices.Map(stats.SizeBounds[:], func(b uint64) float64 { return float64(b) })
 	f.Histogram("rabbitmq_message_size_bytes", "Size of the messages received from publishers.",
 		bounds, sizes.Classes[:], float64(sizes.Bytes), "protocol", protocol)
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
-
 	"github.com/warrenmq/warren/broker/gzipped"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Queue holds the statistics of a queue that this node leads.
@@ -111,10 +111,7 @@ var queueFamilies = []string{"queue_coarse_metrics", "queue_consumer_count", "qu
 
 func (s *Server) scrape(ctx context.Context) *scrape {
 	c := &scrape{s: s}
-	c.node = sync.OnceValue(func() *Node {
-		n := s.cfg.Node()
-		return &n
-	})
+	c.node = sync.OnceValue(func() *Node { return new(s.cfg.Node()) })
 	c.queues = sync.OnceValue(func() []Queue {
 		queues := slices.DeleteFunc(s.cfg.Queues(ctx), func(q Queue) bool { return !c.wants(q.VHost) || (c.names != nil && !c.names.Match(q.Name)) })
 		repairLabels(queueNames(queues))
@@ -255,11 +252,7 @@ func (s *Server) heads(ctx context.Context, queues []Queue) (list []head) {
 	if len(queues) > maxHeads || s.cfg.Heads == nil {
 		return nil
 	}
-	ids := make([]queue.ID, len(queues))
-	for i := range queues {
-		ids[i] = queues[i].ID
-	}
-	stamps := s.cfg.Heads(ctx, ids)
+	stamps := s.cfg.Heads(ctx, xslices.Map(queues, func(q Queue) queue.ID { return q.ID }))
 	for i := range queues {
 		if stamp, has := stamps[queues[i].ID]; has {
 			list = append(list, head{&queues[i], stamp})

@@ -204,9 +204,5 @@ func annotationValue(value any) any {
 }
 
 func annotationList[T any](items []T) wire10.List {
-	list := make(wire10.List, len(items))
-	for i, item := range items {
-		list[i] = annotationValue(item)
-	}
-	return list
+	return xslices.Map(items, func(item T) any { return annotationValue(item) })
 }

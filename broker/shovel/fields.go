@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/broker/typed"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // fields reads the keys of a JSON object and collects validation errors. It never changes the object.
@@ -242,11 +243,7 @@ func fieldValue(value any) any {
 		}
 		return table
 	case []any:
-		array := make([]any, len(v))
-		for i, element := range v {
-			array[i] = fieldValue(element)
-		}
-		return array
+		return xslices.Map(v, fieldValue)
 	}
 	return value
 }

@@ -133,9 +133,7 @@ var errLifetimeOver = errors.New("src-delete-after-duration has passed")
 
 // expireAfter stops the shovel in order after its lifetime, unless ctx ends first.
 func expireAfter(ctx context.Context, lifetime time.Duration, expire context.CancelCauseFunc) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(lifetime):
+	if wait.Sleep(ctx, lifetime) {
 		expire(errLifetimeOver)
 	}
 }

@@ -201,9 +201,6 @@ func (s *Spiller) readFailed(err error) bool {
 	if _, ok := errors.AsType[*spill.ReadError](err); !ok || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 		return false
 	}
-	select {
-	case s.fatal <- fmt.Errorf("messages of transient queues are lost; check the disk, and that no other program removes files from the data directory: %w", err):
-	default:
-	}
+	wait.TrySend(s.fatal, fmt.Errorf("messages of transient queues are lost; check the disk, and that no other program removes files from the data directory: %w", err))
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // State is a worker's current activity.
@@ -106,11 +107,7 @@ func (s *Supervisor) ReportsOf(keys []Key) (reports []Report) {
 func (s *Supervisor) Statuses(match func(Key) bool, collect func() []Report) []Status {
 	var workers []*defined
 	s.catalog.read(func(l *listing) {
-		for _, d := range l.sorted {
-			if match(d.Key) {
-				workers = append(workers, d)
-			}
-		}
+		workers = xslices.Filter(l.sorted, func(d *defined) bool { return match(d.Key) })
 	})
 	if len(workers) == 0 {
 		return nil

@@ -1,7 +1,10 @@
 // Package linkscope lets the supervisor of shovels and federation links list only those that a change of the definitions can affect.
 package linkscope
 
-import "github.com/warrenmq/warren/broker/topology"
+import (
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
+)
 
 // Scope selects links of one virtual host. An empty Parameter or Resource matches every link.
 type Scope struct {
@@ -24,10 +27,5 @@ func (s Scope) Parameters(t *topology.Topology, component string) (list []topolo
 		}
 		return list
 	}
-	for _, p := range t.ParametersIn(s.VHost) {
-		if p.Component == component {
-			list = append(list, p)
-		}
-	}
-	return list
+	return xslices.Filter(t.ParametersIn(s.VHost), func(p topology.Parameter) bool { return p.Component == component })
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // As in RabbitMQ, deleting a queue immediately detaches the links that target it and have published to it. A link that has not published
@@ -48,11 +49,8 @@ func (p *publisher) watchQueue() {
 	w := &c.server.watchers
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.byQueue == nil {
-		w.byQueue = make(map[queue.ID]map[*publisher]struct{})
-	}
 	if w.byQueue[p.queueID] == nil {
-		w.byQueue[p.queueID] = make(map[*publisher]struct{})
+		xmaps.Put(&w.byQueue, p.queueID, make(map[*publisher]struct{}))
 	}
 	w.byQueue[p.queueID][p] = struct{}{}
 	c.post(p.checkQueue) // the queue may have been deleted before this link was registered, so check once

@@ -75,15 +75,12 @@ func (c *conn) runCommand(ctx context.Context, words []string) (result string, e
 }
 
 // visibleExchanges returns the exchanges on which the gateway's user has any permission.
-func (c *conn) visibleExchanges() (visible []*topology.Exchange) {
+func (c *conn) visibleExchanges() []*topology.Exchange {
 	var all []*topology.Exchange
 	c.view(func(t *topology.Topology) { all = t.Exchanges(c.cfg.VHost) })
-	for _, x := range all {
-		if x.Name != "" && c.client.Identity().CheckAnyAccess(auth.Resource{VHost: x.VHost, Name: x.Name, Exchange: true}) == nil {
-			visible = append(visible, x)
-		}
-	}
-	return visible
+	return xslices.Filter(all, func(x *topology.Exchange) bool {
+		return x.Name != "" && c.client.Identity().CheckAnyAccess(auth.Resource{VHost: x.VHost, Name: x.Name, Exchange: true}) == nil
+	})
 }
 
 func (c *conn) listExchanges() string {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // The thresholds of the finding leak_suspected.
@@ -46,11 +47,7 @@ type Holders map[[3]string]*Holder
 
 // Add adds a holder's counts.
 func (all Holders) Add(h *Holder) {
-	key := [3]string{h.VHost, h.User, h.Host}
-	if all[key] == nil {
-		all[key] = new(Holder)
-	}
-	all[key].Add(h)
+	xmaps.GetOrNew(&all, [3]string{h.VHost, h.User, h.Host}).Add(h)
 }
 
 // Largest returns the holders that use the most memory, largest first.

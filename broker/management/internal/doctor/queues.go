@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Window is the number of seconds of history that the rules use.
@@ -246,9 +248,6 @@ func shortHistories(unproven []Finding) []string {
 	if len(unproven) == 0 {
 		return nil
 	}
-	var names []string
-	for _, f := range unproven {
-		names = append(names, fmt.Sprintf("%q in virtual host %q", f.Queue, f.VHost))
-	}
+	names := xslices.Map(unproven, func(f Finding) string { return fmt.Sprintf("%q in virtual host %q", f.Queue, f.VHost) })
 	return []string{"The history of these queues is too short to tell whether they are stalled, as after a leader change: " + list(slices.Compact(names)) + "."}
 }

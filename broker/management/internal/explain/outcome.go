@@ -8,14 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/plural"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // route draws the conclusion from a finished trace.
 func (t *trace) route() Route {
-	r := Route{Exchange: t.in.message.Exchange, RoutingKey: t.in.message.RoutingKey, Incomplete: t.incomplete, Queues: []ReachedQueue{}, Steps: []RouteStep{}}
-	for _, n := range t.nodes {
-		r.Steps = append(r.Steps, n.RouteStep)
-	}
+	r := Route{Exchange: t.in.message.Exchange, RoutingKey: t.in.message.RoutingKey, Incomplete: t.incomplete, Queues: []ReachedQueue{}}
+	r.Steps = xslices.Map(t.nodes, func(n *node) RouteStep { return n.RouteStep })
 	if t.refusal != "" {
 		r.Outcome, r.Summary = Refused, t.refusal+", so the publish would fail."
 		return r

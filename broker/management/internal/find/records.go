@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/internal/broker/removal"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Holder identifies a consumer, as far as a queue's leader knows it.
@@ -44,10 +45,7 @@ func (a *API) localRecord(ctx context.Context, req *recordRequest) recordRespons
 	if a.cfg.Record == nil {
 		return resp
 	}
-	hidden, seen := make(map[subject]bool), make(map[subject]bool)
-	for _, x := range req.Hidden {
-		hidden[x] = true
-	}
+	hidden, seen := xmaps.SetOf(req.Hidden), make(map[subject]bool)
 	result, err := a.cfg.Record.Search(ctx, req.Query, maxResults, func(c removal.Cause) bool {
 		x := subjectOf(&c)
 		if hidden[x] || (req.Queue != "" && c.Queue != req.Queue) {

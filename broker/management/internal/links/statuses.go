@@ -8,6 +8,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // A list takes its rows from this node's definitions, and asks the nodes only for the reports of the rows that it describes. Release 0.4.0
@@ -41,11 +43,7 @@ func (s *API) LocalReports(req *nodequery.Request) []worker.Report {
 	case supervisor == nil:
 		return nil
 	case len(req.Owners) > 0:
-		keys := make([]worker.Key, len(req.Owners))
-		for i, text := range req.Owners {
-			keys[i] = decodeKey(text)
-		}
-		return supervisor.ReportsOf(keys)
+		return supervisor.ReportsOf(xslices.Map(req.Owners, decodeKey))
 	case req.Command == onlyDown:
 		return slices.DeleteFunc(supervisor.Reports(), func(r worker.Report) bool { return !isDown(r.State) })
 	}
@@ -65,10 +63,7 @@ func (s *API) statuses(match func(worker.Key) bool, collect func() []worker.Repo
 }
 
 func selecting(kind worker.Kind, vhosts []string) func(worker.Key) bool {
-	visible := make(map[string]bool, len(vhosts))
-	for _, name := range vhosts {
-		visible[name] = true
-	}
+	visible := xmaps.SetOf(vhosts)
 	return func(key worker.Key) bool { return visible[key.VHost] && (kind == "" || key.Kind == kind) }
 }
 
@@ -83,12 +78,7 @@ func noReports() []worker.Report { return nil }
 
 // keys lists the workers of a kind in vhosts.
 func (s *API) keys(kind worker.Kind, vhosts []string) []worker.Key {
-	statuses := s.statuses(selecting(kind, vhosts), noReports)
-	keys := make([]worker.Key, len(statuses))
-	for i := range statuses {
-		keys[i] = statuses[i].Key
-	}
-	return keys
+	return xslices.Map(s.statuses(selecting(kind, vhosts), noReports), func(x worker.Status) worker.Key { return x.Key })
 }
 
 func nameOf(key worker.Key) []string { return []string{key.Name} }

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Settings serves the descriptors of queue arguments and policy keys, from which the management UI builds its forms.
@@ -36,9 +37,7 @@ type queueSettingJSON struct {
 func (s *Settings) list(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	var list []queueSettingJSON
 	s.Defs.View(func(t *topology.Topology) {
-		for _, x := range setting.All() {
-			list = append(list, describeSetting(t, x))
-		}
+		list = xslices.Map(setting.All(), func(x *setting.Setting) queueSettingJSON { return describeSetting(t, x) })
 	})
 	slices.SortFunc(list, func(a, b queueSettingJSON) int { return strings.Compare(a.Key, b.Key) })
 	return api.Reply(w, list)

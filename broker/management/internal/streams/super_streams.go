@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/internal/broker/setting"
 	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // SuperStreams creates and deletes super streams. The audit log gets an event for the exchange, and for each partition and binding.
@@ -53,9 +54,7 @@ func (s *SuperStreams) create(w http.ResponseWriter, r *http.Request, p api.Para
 	if err != nil {
 		return err
 	}
-	for _, key := range super.BindingKeys {
-		super.Partitions = append(super.Partitions, super.Name+"-"+key)
-	}
+	super.Partitions = xslices.Map(super.BindingKeys, func(key string) string { return super.Name + "-" + key })
 	return s.Operations.Perform(w, r, p["vhost"], func(session *core.Session) (bool, error) {
 		err := core.SuperStreams{Session: session, MaxPartitions: s.MaxPartitions}.Create(r.Context(), super)
 		return false, refusal(err) // RabbitMQ responds with 204, not 201

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -199,11 +200,7 @@ func (j *Janitor) endInterval() {
 	oldest := j.read(0)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for id, a := range j.attempts {
-		if !a.inFlight && (len(oldest) == 0 || id < oldest[0].ID) {
-			delete(j.attempts, id)
-		}
-	}
+	maps.DeleteFunc(j.attempts, func(id uint64, a *attempt) bool { return !a.inFlight && (len(oldest) == 0 || id < oldest[0].ID) })
 	if j.failed > 0 {
 		j.cfg.Logger.Warn("failed to publish MQTT wills; will retry", "wills", j.failed, "error", j.cause)
 		j.failed = 0

@@ -56,12 +56,7 @@ func (e *Element) Add(children ...*Element) *Element {
 
 // Attr returns the value of an attribute, or "".
 func (e *Element) Attr(name string) string {
-	for _, a := range e.Attrs {
-		if a.Name == name {
-			return a.Value
-		}
-	}
-	return ""
+	return xslices.Find(e.Attrs, func(a Attr) bool { return a.Name == name }).Value
 }
 
 // Child returns the first child with this namespace and name, or nil.
