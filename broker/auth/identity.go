@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -18,7 +17,6 @@ const impersonator = "impersonator"
 // backends must grant access. An Identity is immutable.
 type Identity struct {
 	Name   string
-	peer   net.Addr
 	vhost  func(name string) bool
 	known  Permissions // the authentication backend's permissions, used only for tags; may be nil
 	grants []grant

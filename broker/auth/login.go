@@ -98,7 +98,7 @@ func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, e
 		if slices.Contains(c.cfg.LoopbackUsers, account.User) && !isLoopback(claim.Peer) {
 			return nil, &Error{Kind: ErrLoopbackOnly, Text: fmt.Sprintf("user '%s' can only connect via localhost", account.User)}
 		}
-		return &Identity{Name: account.User, peer: claim.Peer, vhost: c.cfg.VHost, known: account.Rights, grants: grants}, nil
+		return &Identity{Name: account.User, vhost: c.cfg.VHost, known: account.Rights, grants: grants}, nil
 	}
 	return nil, errors.New(strings.Join(refusals, "; "))
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -108,18 +107,14 @@ func (s *SignIn) Token(ctx context.Context, code, verifier, redirect string) (to
 	if err != nil {
 		return "", 0, err
 	}
-	params := maps.Clone(s.TokenParams)
-	if params == nil {
-		params = make(map[string]string)
-	}
-	maps.Copy(params, map[string]string{
+	form := make(url.Values)
+	set(form, s.TokenParams)
+	set(form, map[string]string{
 		"grant_type": "authorization_code", "code": code, "redirect_uri": redirect, "client_id": s.ClientID, "code_verifier": verifier,
 	})
 	if s.ClientSecret != "" {
-		params["client_secret"] = s.ClientSecret
+		form.Set("client_secret", s.ClientSecret)
 	}
-	form := make(url.Values)
-	set(form, params)
 	ctx, cancel := context.WithTimeout(ctx, fetchTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.Token, strings.NewReader(form.Encode()))

@@ -24,7 +24,7 @@ type Entry struct {
 // inputs returns what decides the settings of a stored queue.
 func inputs(t *topology.Topology, q *topology.Queue) setting.Inputs {
 	user, operator := t.QueuePolicies(q)
-	in := setting.Of(q.Arguments, definition(user), definition(operator))
+	in := setting.Of(q.Arguments, Definition(user), Definition(operator))
 	in.Level, in.Transient = t.Level(), q.Home != ""
 	in.Predates[level.Third], in.Predates[level.Fourth] = t.AwaitsOptIn(q), len(q.IgnoredControls(q.Arguments)) > 0
 	in.NoDefaults = t.Settings(q).Ageless
@@ -49,7 +49,8 @@ func resolve(in *setting.Inputs, s *setting.Setting) setting.Result {
 	return r
 }
 
-func definition(p *policy.Policy) map[string]any {
+// Definition returns the definition of a policy, or nil if there is no policy.
+func Definition(p *policy.Policy) map[string]any {
 	if p == nil {
 		return nil
 	}

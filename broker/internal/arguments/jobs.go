@@ -25,7 +25,7 @@ func CheckJobs(t *topology.Topology, declared *topology.Queue) error {
 		alone := setting.Of(q.Arguments, nil, nil)
 		reason := alone.Resolve(s).Ignored
 		if s == setting.DeduplicationScope && reason != "" {
-			all := setting.Of(q.Arguments, definition(matchingPolicy(t, &q, false)), definition(matchingPolicy(t, &q, true)))
+			all := setting.Of(q.Arguments, Definition(matchingPolicy(t, &q, false)), Definition(matchingPolicy(t, &q, true)))
 			reason = all.Resolve(s).Ignored
 		}
 		if reason != "" {

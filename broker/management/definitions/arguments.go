@@ -8,7 +8,6 @@ import (
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/spec"
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
 )
@@ -102,7 +101,7 @@ func (i *importer) warnOfJobs(e entry, vhost, name string) {
 			return
 		}
 		user, operator := t.QueuePolicies(q)
-		in := setting.Of(q.Arguments, definitionOf(user), definitionOf(operator))
+		in := setting.Of(q.Arguments, arguments.Definition(user), arguments.Definition(operator))
 		for _, s := range setting.Jobs {
 			switch v := q.Arguments[s.Name()]; {
 			case v == nil || !s.Values.Valid(v) || s.Queues&in.Type == 0:
@@ -114,11 +113,4 @@ func (i *importer) warnOfJobs(e entry, vhost, name string) {
 		}
 	})
 	i.warn(e, warnings...)
-}
-
-func definitionOf(p *policy.Policy) map[string]any {
-	if p == nil {
-		return nil
-	}
-	return p.Definition
 }
