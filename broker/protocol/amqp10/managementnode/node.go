@@ -104,6 +104,7 @@ func encodeResponse(id wire10.Raw, status int, body any) []byte {
 }
 
 // operations maps a method and path to a handler. In the keys, * replaces the second path segment.
+// The handlers of queues and exchanges get that segment as a decoded and checked name.
 var operations = map[string]func(r *request, ctx context.Context, segment string) (status int, body any, err error){
 	"GET /queues/*":             (*request).getQueue,
 	"PUT /queues/*":             (*request).declareQueue,
@@ -135,6 +136,11 @@ func (r *request) serve(ctx context.Context) (status int, body any, err error) {
 	}
 	if (r.method == "GET" || r.method == "DELETE") && !r.body.IsNull() {
 		return 0, nil, refuse(statusBadRequest, "the body of a %s request must be null", r.method)
+	}
+	if segments[1] == "queues" || segments[1] == "exchanges" {
+		if variable, err = parseName(variable); err != nil {
+			return 0, nil, err
+		}
 	}
 	return operation(r, ctx, variable)
 }

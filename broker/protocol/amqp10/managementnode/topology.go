@@ -16,11 +16,7 @@ import (
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
-func (r *request) getQueue(ctx context.Context, segment string) (int, any, error) {
-	name, err := parseName(segment)
-	if err != nil {
-		return 0, nil, err
-	}
+func (r *request) getQueue(ctx context.Context, name string) (int, any, error) {
 	info, err := r.session.InspectQueue(ctx, name)
 	if err != nil {
 		if q := errcode.Of(err).Resource; q.Kind != "" && core.Classify(err).Kind == core.NotFound {
@@ -31,11 +27,8 @@ func (r *request) getQueue(ctx context.Context, segment string) (int, any, error
 	return statusOK, r.describeQueue(info), nil
 }
 
-func (r *request) declareQueue(ctx context.Context, segment string) (_ int, _ any, err error) {
-	spec := core.QueueSpec{Durable: true}
-	if spec.Name, err = parseName(segment); err != nil {
-		return 0, nil, err
-	}
+func (r *request) declareQueue(ctx context.Context, name string) (int, any, error) {
+	spec := core.QueueSpec{Name: name, Durable: true}
 	if err := r.decodeFields("queue property", map[string]any{
 		"durable": &spec.Durable, "exclusive": &spec.Exclusive, "auto_delete": &spec.AutoDelete, "arguments": &spec.Arguments,
 	}); err != nil {
@@ -82,20 +75,12 @@ func (r *request) describeQueue(info core.QueueInfo) wire10.Map {
 	return m
 }
 
-func (r *request) deleteQueue(ctx context.Context, segment string) (int, any, error) {
-	name, err := parseName(segment)
-	if err != nil {
-		return 0, nil, err
-	}
+func (r *request) deleteQueue(ctx context.Context, name string) (int, any, error) {
 	deleted, err := r.session.DeleteQueue(ctx, name, false, false)
 	return statusOK, wire10.Map{{Key: "message_count", Value: deleted}}, err
 }
 
-func (r *request) purgeQueue(ctx context.Context, segment string) (int, any, error) {
-	name, err := parseName(segment)
-	if err != nil {
-		return 0, nil, err
-	}
+func (r *request) purgeQueue(ctx context.Context, name string) (int, any, error) {
 	purged, err := r.session.Purge(ctx, name)
 	if err != nil {
 		return 0, nil, withStatus(err, core.NotFound, statusNotFound)
@@ -103,11 +88,8 @@ func (r *request) purgeQueue(ctx context.Context, segment string) (int, any, err
 	return statusOK, wire10.Map{{Key: "message_count", Value: purged}}, nil
 }
 
-func (r *request) declareExchange(ctx context.Context, segment string) (_ int, _ any, err error) {
-	x := topology.Exchange{Type: topology.Direct, Durable: true}
-	if x.Name, err = parseName(segment); err != nil {
-		return 0, nil, err
-	}
+func (r *request) declareExchange(ctx context.Context, name string) (int, any, error) {
+	x := topology.Exchange{Name: name, Type: topology.Direct, Durable: true}
 	if err := r.decodeFields("exchange property", map[string]any{
 		"type": &x.Type, "durable": &x.Durable, "auto_delete": &x.AutoDelete, "internal": &x.Internal, "arguments": &x.Arguments,
 	}); err != nil {
@@ -123,11 +105,7 @@ func (r *request) declareExchange(ctx context.Context, segment string) (_ int, _
 	return statusNoContent, nil, nil
 }
 
-func (r *request) deleteExchange(ctx context.Context, segment string) (int, any, error) {
-	name, err := parseName(segment)
-	if err != nil {
-		return 0, nil, err
-	}
+func (r *request) deleteExchange(ctx context.Context, name string) (int, any, error) {
 	return statusNoContent, nil, r.session.DeleteExchange(ctx, name, false)
 }
 
