@@ -8,6 +8,8 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Result is the outcome of a run. Its JSON form is documented in docs/operate/load-testing.md. Fields may be added, but existing fields
@@ -112,9 +114,7 @@ func (r *run) settings() Settings {
 	if c.UsesStreamProtocol() {
 		settings.QueueType, settings.Prefetch, settings.MultiAckEvery, settings.BatchSize, settings.Replay = "stream", 0, 0, c.batchSize(), c.Replay
 	}
-	for _, e := range r.endpoints {
-		settings.URLs = append(settings.URLs, e.String())
-	}
+	settings.URLs = xslices.Map(r.endpoints, endpoint.String)
 	return settings
 }
 

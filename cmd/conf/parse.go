@@ -3,6 +3,7 @@ package conf
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -171,12 +172,7 @@ func parseValue(text string) (string, error) {
 
 // isKey reports whether s consists of words separated by dots.
 func isKey(s string) bool {
-	for _, word := range Words(s) {
-		if word == "" || strings.Trim(word, keyCharacters) != "" {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(Words(s), func(word string) bool { return word == "" || strings.Trim(word, keyCharacters) != "" })
 }
 
 const keyCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."

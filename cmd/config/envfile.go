@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // envFile holds the assignments of rabbitmq-env.conf.
@@ -96,7 +97,7 @@ func (s *Settings) refuseLostVariable(a conf.Setting, remedy string) {
 }
 
 // envFiles returns the possible paths of rabbitmq-env.conf.
-func (s *Settings) envFiles(named string) (files []string) {
+func (s *Settings) envFiles(named string) []string {
 	if named != "" && s.files != "none" {
 		return []string{named}
 	}
@@ -104,10 +105,7 @@ func (s *Settings) envFiles(named string) (files []string) {
 	if s.files == "" && !slices.Contains(dirs, warrenDir) {
 		dirs = slices.Insert(dirs, 0, rabbitmqDir)
 	}
-	for _, dir := range dirs {
-		files = append(files, filepath.Join(dir, "rabbitmq-env.conf"))
-	}
-	return files
+	return xslices.Map(dirs, func(dir string) string { return filepath.Join(dir, "rabbitmq-env.conf") })
 }
 
 // isGiven reports whether the environment has a value for a variable or for its _FILE variant.

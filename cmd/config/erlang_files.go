@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // RabbitMQ's two files of Erlang terms. The classic file takes the place of both rabbitmq.conf and advanced.config.
@@ -69,9 +70,7 @@ func (s *Settings) erlangFiles(from conf.Sources) (files []string) {
 		if s.files == "" && len(s.Files) == 0 {
 			dirs = append(dirs, warrenDir)
 		}
-		for _, dir := range dirs {
-			candidates = append(candidates, filepath.Join(dir, advancedFile))
-		}
+		candidates = xslices.Map(dirs, func(dir string) string { return filepath.Join(dir, advancedFile) })
 	}
 	given := slices.DeleteFunc(slices.Clone(s.Files), func(file string) bool { return !isErlangFile(file) })
 	for _, file := range append(candidates, given...) {

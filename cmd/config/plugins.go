@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // enabledPlugins is the name of both Warren's configuration key and RabbitMQ's plugin list file.
@@ -96,9 +97,7 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 		if s.files == "" && !slices.Contains(dirs, warrenDir) {
 			dirs = append(dirs, warrenDir, rabbitmqDir)
 		}
-		for _, dir := range dirs {
-			files = append(files, filepath.Join(dir, enabledPlugins))
-		}
+		files = xslices.Map(dirs, func(dir string) string { return filepath.Join(dir, enabledPlugins) })
 	}
 	for _, file := range files {
 		switch text, err := from.Read(file); {

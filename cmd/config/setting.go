@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 type table []*Setting
@@ -91,12 +92,7 @@ func variableOf(flag string) string { return "WARREN_" + strings.ToUpper(keyOf(f
 // found returns the lines that match the setting, in the order of s.Keys. Lines with the same pattern are sorted by their last key segment.
 func (s *Setting) found(settings []conf.Setting) (found []conf.Setting) {
 	for _, key := range s.patterns() {
-		var some []conf.Setting
-		for _, line := range settings {
-			if conf.Matches(key, line.Key) {
-				some = append(some, line)
-			}
-		}
+		some := xslices.Filter(settings, func(line conf.Setting) bool { return conf.Matches(key, line.Key) })
 		slices.SortStableFunc(some, func(a, b conf.Setting) int { return inOrder(last(a.Key), last(b.Key)) })
 		found = append(found, some...)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Machine returns the real file system and environment.
@@ -93,10 +94,8 @@ func defaultFiles(from conf.Sources) ([]string, error) {
 }
 
 // configDirs returns the directories of the configuration files. For a file in conf.d, it returns conf.d's parent.
-func (s *Settings) configDirs() (dirs []string) {
-	for _, file := range s.Files {
-		dirs = append(dirs, strings.TrimSuffix(filepath.Dir(file), "/conf.d"))
-	}
+func (s *Settings) configDirs() []string {
+	dirs := xslices.Map(s.Files, func(file string) string { return strings.TrimSuffix(filepath.Dir(file), "/conf.d") })
 	slices.Sort(dirs)
 	return slices.Compact(dirs)
 }

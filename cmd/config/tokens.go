@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // tokens returns the settings of the OAuth 2 backend. Each named resource server or provider has the same settings under its own key
@@ -187,10 +188,7 @@ func (p *tokenProvider) readKeys(prefix string, from conf.Sources) error {
 			errs = append(errs, fmt.Errorf("%ssigning_keys.%s: %s: %w", prefix, id, file, err))
 			continue
 		}
-		if p.Keys == nil {
-			p.Keys = make(map[string]any)
-		}
-		p.Keys[id] = key
+		xmaps.Put(&p.Keys, id, key)
 	}
 	return errors.Join(errs...)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // nodeAPI is a command's connection to the HTTP API of a node. It adds the queries that several families of commands share.
@@ -57,11 +58,7 @@ func (a *nodeAPI) names(path ...string) ([]string, error) {
 	if err := a.Get(a.ctx, control.Path(path...)+"?columns=name", &found); err != nil {
 		return nil, err
 	}
-	names := make([]string, len(found))
-	for i, f := range found {
-		names[i] = f.Name
-	}
-	return names, nil
+	return xslices.Map(found, func(f struct{ Name string }) string { return f.Name }), nil
 }
 
 func (a *nodeAPI) nodes() (nodes []nodeJSON, err error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -332,10 +333,7 @@ func isUnreplicated(h *backup.Header) bool {
 }
 
 func backupJSON(s *backup.Summary) map[string]any {
-	omitted := make([]row, len(s.Omitted))
-	for i, o := range s.Omitted {
-		omitted[i] = row{"vhost": o.VHost, "name": o.Name, "reason": o.Reason}
-	}
+	omitted := xslices.Map(s.Omitted, func(o backup.Omitted) row { return row{"vhost": o.VHost, "name": o.Name, "reason": o.Reason} })
 	h, t := &s.Header, s.Totals
 	return map[string]any{
 		"result": "ok", "id": fmt.Sprintf("%x", h.ID), "cluster": h.Cluster, "created": h.Created.UTC().Format(time.RFC3339),

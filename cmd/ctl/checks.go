@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // checkCommands returns the health checks. A failed check exits with code 69.
@@ -159,13 +160,7 @@ func isCommand(name, short, banner string, is func(*control.Self) (bool, string)
 }
 
 // texts returns the text of each item.
-func texts[T fmt.Stringer](list []T) []string {
-	lines := make([]string, len(list))
-	for i, item := range list {
-		lines[i] = item.String()
-	}
-	return lines
-}
+func texts[T fmt.Stringer](list []T) []string { return xslices.Map(list, T.String) }
 
 func alarmsCheck(name, short, none string, local bool) *command {
 	return &command{

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // clusterStatus is the result of cluster_status.
@@ -98,10 +99,8 @@ func (s *clusterStatus) partitions() (lines []string) {
 
 // text renders the cluster status as the sections that rabbitmqctl prints, followed by Warren's own sections.
 func (s *clusterStatus) text() string {
-	var tags, all, running, versions, cores, maintained, listeners, flags []string
-	for _, tag := range slices.Sorted(maps.Keys(s.ClusterTags)) {
-		tags = append(tags, tag+": "+s.ClusterTags[tag])
-	}
+	var all, running, versions, cores, maintained, listeners []string
+	tags := xslices.Map(slices.Sorted(maps.Keys(s.ClusterTags)), func(tag string) string { return tag + ": " + s.ClusterTags[tag] })
 	total := 0
 	for _, n := range s.nodes {
 		all = append(all, n.Name)
@@ -118,9 +117,7 @@ func (s *clusterStatus) text() string {
 		listeners = append(listeners, fmt.Sprintf("Node: %s, interface: %s, port: %d, protocol: %s, purpose: %s",
 			l.Node, l.interfaceAddress(), l.Port, l.Protocol, l.purpose()))
 	}
-	for _, f := range s.flags {
-		flags = append(flags, fmt.Sprintf("Flag: %v, state: %v", f["name"], f["state"]))
-	}
+	flags := xslices.Map(s.flags, func(f row) string { return fmt.Sprintf("Flag: %v, state: %v", f["name"], f["state"]) })
 	basics := []string{"Cluster name: " + s.ClusterName, fmt.Sprintf("Total CPU cores available cluster-wide: %d", total)}
 	var b strings.Builder
 	b.WriteString(s.verdict())
@@ -161,10 +158,7 @@ func writeReplication(b *strings.Builder, s *control.Status, health string) {
 	}
 	fmt.Fprintln(w, "\nGROUP\tLEADER\tPREFERRED\tREPLICAS\tAPPLIED")
 	for _, g := range s.Groups {
-		replicas := make([]string, len(g.Replicas))
-		for i, id := range g.Replicas {
-			replicas[i] = name(id)
-		}
+		replicas := xslices.Map(g.Replicas, name)
 		applied := "-" // shown if the queried node has no replica of the group
 		if g.Applied > 0 || slices.Contains(g.Replicas, s.ID) {
 			applied = fmt.Sprint(g.Applied)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // completionTime limits how long tab completion waits for the node.
@@ -53,11 +54,7 @@ func completable(names []string) []string {
 // arguments returns the placeholders of the positional arguments.
 func (c *command) arguments() []string {
 	use := regexp.MustCompile(`--?[a-z-]+[ =]"?<[^>]*>|\[--?[^\]]*\]`).ReplaceAllString(c.use, "")
-	var kinds []string
-	for _, m := range placeholder.FindAllStringSubmatch(use, -1) {
-		kinds = append(kinds, m[1])
-	}
-	return kinds
+	return xslices.Map(placeholder.FindAllStringSubmatch(use, -1), func(m []string) string { return m[1] })
 }
 
 // known fetches the object names of the given kind, filtered by the prefix typed so far. It returns nil on a timeout.

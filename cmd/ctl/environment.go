@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 func environmentCommands() []*command {
@@ -72,10 +73,7 @@ func cipherSuites() *command {
 				return misuse("Format must be one of: openssl, erlang or map")
 			}
 			c.out.banner("Listing available cipher suites in %s format", about)
-			var suites []string
-			for _, suite := range tls.CipherSuites() {
-				suites = append(suites, suiteText(suite, format))
-			}
+			suites := xslices.Map(tls.CipherSuites(), func(suite *tls.CipherSuite) string { return suiteText(suite, format) })
 			if format == "openssl" {
 				return c.out.print(strings.Join(suites, "\n"), suites)
 			}
@@ -109,10 +107,7 @@ func showEnvironment(c *call) error {
 	if err := c.node.Get(c.ctx, "/settings", &settings); err != nil {
 		return err
 	}
-	rows := make([]row, len(settings))
-	for i, s := range settings {
-		rows[i] = row{"key": s.Key, "value": s.Value, "from": s.From}
-	}
+	rows := xslices.Map(settings, func(s control.Setting) row { return row{"key": s.Key, "value": s.Value, "from": s.From} })
 	return c.out.rows(columns("key value from"), rows)
 }
 
@@ -274,10 +269,7 @@ func listInterfaces(c *call) error {
 		if err != nil {
 			return fmt.Errorf("list the addresses of interface %s: %w", one.Name, err)
 		}
-		list := []string{}
-		for _, a := range addresses {
-			list = append(list, a.String())
-		}
+		list := xslices.Map(addresses, net.Addr.String)
 		found[one.Name] = list
 		lines = append(lines, "Interface "+one.Name+": "+strings.Join(list, ", "))
 	}

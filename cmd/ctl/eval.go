@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/erlang"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // evalCommand returns the eval command. It is no interpreter: it recognizes the complete expressions that provisioning tools send.
@@ -297,13 +298,7 @@ func termsMatch(pattern, value any) bool {
 }
 
 func formatTerm(t any) string {
-	join := func(items []any) string {
-		parts := make([]string, len(items))
-		for i, item := range items {
-			parts[i] = formatTerm(item)
-		}
-		return strings.Join(parts, ",")
-	}
+	join := func(items []any) string { return strings.Join(xslices.Map(items, formatTerm), ",") }
 	switch t := t.(type) {
 	case erlang.Atom:
 		return policy.Atom(string(t))

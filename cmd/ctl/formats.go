@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // jsonRows returns a JSON array with one row per line, keeping the column order.
@@ -90,10 +91,7 @@ const erlangLine = 80
 func erlangRows(columns []string, rows []row) string {
 	lists := make([]string, len(rows))
 	for i, r := range rows {
-		pairs := make([]string, len(columns))
-		for j, column := range columns {
-			pairs[j] = "{" + policy.Atom(column) + "," + term(r[column]) + "}"
-		}
+		pairs := xslices.Map(columns, func(column string) string { return "{" + policy.Atom(column) + "," + term(r[column]) + "}" })
 		lists[i] = "[" + strings.Join(pairs, ",") + "]"
 	}
 	if line := "[" + strings.Join(lists, ",") + "]\n"; len(line) <= erlangLine {
@@ -119,10 +117,7 @@ func prettyRows(columns []string, rows []row) string {
 		}
 	}
 	rule := func(left, middle, right string) string {
-		parts := make([]string, len(widths))
-		for i, w := range widths {
-			parts[i] = strings.Repeat("─", w+2)
-		}
+		parts := xslices.Map(widths, func(w int) string { return strings.Repeat("─", w+2) })
 		return left + strings.Join(parts, middle) + right + "\n"
 	}
 	var b strings.Builder
@@ -153,11 +148,7 @@ func tableRows(columns []string, rows []row, header bool) string {
 }
 
 func cells(columns []string, r row) []string {
-	cells := make([]string, len(columns))
-	for i, column := range columns {
-		cells[i] = cell(r[column])
-	}
-	return cells
+	return xslices.Map(columns, func(column string) string { return cell(r[column]) })
 }
 
 // cell formats a value as rabbitmqctl's tables do, with lists and objects in Erlang syntax.
@@ -172,16 +163,9 @@ func cell(v any) string {
 	case float64: // JSON numbers decode as floats, but most are integers
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	case []any:
-		parts := make([]string, len(v))
-		for i := range v {
-			parts[i] = cell(v[i])
-		}
-		return "[" + strings.Join(parts, ", ") + "]"
+		return "[" + strings.Join(xslices.Map(v, cell), ", ") + "]"
 	case map[string]any:
-		parts := make([]string, 0, len(v))
-		for _, k := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, fmt.Sprintf("{%q,%s}", k, inner(v[k])))
-		}
+		parts := xslices.Map(slices.Sorted(maps.Keys(v)), func(k string) string { return fmt.Sprintf("{%q,%s}", k, inner(v[k])) })
 		return "[" + strings.Join(parts, ",") + "]"
 	}
 	return fmt.Sprint(v)
@@ -208,16 +192,9 @@ func term(v any) string {
 	case string:
 		return "<<" + strconv.Quote(v) + ">>"
 	case []any:
-		parts := make([]string, len(v))
-		for i := range v {
-			parts[i] = term(v[i])
-		}
-		return "[" + strings.Join(parts, ",") + "]"
+		return "[" + strings.Join(xslices.Map(v, term), ",") + "]"
 	case map[string]any:
-		parts := make([]string, 0, len(v))
-		for _, k := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, "{"+policy.Atom(k)+","+term(v[k])+"}")
-		}
+		parts := xslices.Map(slices.Sorted(maps.Keys(v)), func(k string) string { return "{" + policy.Atom(k) + "," + term(v[k]) + "}" })
 		return "[" + strings.Join(parts, ",") + "]"
 	}
 	return cell(v)

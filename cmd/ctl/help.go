@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // overview returns the tool's usage and its commands, grouped by topic.
@@ -115,12 +116,7 @@ func columnHelp(c *command) string {
 
 // findCommand returns cmd's entry in the command table, or nil if there is no entry.
 func findCommand(cmd *cobra.Command) *command {
-	for _, c := range allCommands() {
-		if c.use == cmd.Use {
-			return c
-		}
-	}
-	return nil
+	return xslices.Find(allCommands(), func(c *command) bool { return c.use == cmd.Use })
 }
 
 const (
@@ -170,12 +166,7 @@ func (t *Tool) helpCommand() *cobra.Command {
 }
 
 func (t *Tool) commandNames(prefix string) []string {
-	var names []string
-	for _, c := range t.commands() {
-		if strings.HasPrefix(c.name(), prefix) {
-			names = append(names, c.name())
-		}
-	}
+	names := xslices.Filter(xslices.Map(t.commands(), (*command).name), func(name string) bool { return strings.HasPrefix(name, prefix) })
 	slices.Sort(names)
 	return names
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // everydayCommands are the commands on the first page of help. Each description fits on one line.
@@ -53,11 +55,7 @@ var topics = []topic{
 const allTopics = "all"
 
 func topicNames() []string {
-	names := make([]string, len(topics))
-	for i, t := range topics {
-		names[i] = t.name
-	}
-	return names
+	return xslices.Map(topics, func(t topic) string { return t.name })
 }
 
 // firstPage returns the help that fits on one screen. RabbitMQ's tools list all their commands instead, as the originals do.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // lifecycleCommands returns the commands that stop a node or take it out of service.
@@ -265,12 +266,7 @@ func awaitCommands() []*command {
 					if refusedWith(err, http.StatusServiceUnavailable) != nil {
 						return false, nil // the node has no cluster yet
 					}
-					running := 0
-					for _, n := range nodes {
-						if n.Running {
-							running++
-						}
-					}
+					running := xslices.Count(nodes, func(n nodeJSON) bool { return n.Running })
 					return running >= count, err
 				}))
 			},

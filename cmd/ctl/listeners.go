@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // listenerCommands returns the commands that list and check a node's listeners.
@@ -191,9 +192,6 @@ func checkPorts(c *call, address string) error {
 }
 
 func ports(list []listener) string {
-	texts := make([]string, len(list))
-	for i, l := range list {
-		texts[i] = strconv.Itoa(l.Port)
-	}
+	texts := xslices.Map(list, func(l listener) string { return strconv.Itoa(l.Port) })
 	return strings.Join(texts, ", ")
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // listing describes the source and the columns of a list command.
@@ -37,12 +38,7 @@ func (l listing) run(c *call, args []string) error {
 			columns = strings.FieldsFunc(strings.Join(args, " "), func(r rune) bool { return r == ' ' || r == ',' })
 		}
 	}
-	var unknown []string
-	for _, column := range columns {
-		if !slices.Contains(c.command.columns, column) {
-			unknown = append(unknown, column)
-		}
-	}
+	unknown := xslices.Filter(columns, func(column string) bool { return !slices.Contains(c.command.columns, column) })
 	if unknown != nil {
 		return misuse("Info key(s) " + strings.Join(unknown, ",") + " are not supported")
 	}

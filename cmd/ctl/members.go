@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -191,10 +192,8 @@ func joinCluster(c *call, args []string) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range nodes {
-		if n.Name != name && management.MatchesNodeName(n.Name, args[0]) {
-			return c.out.message("The node is already a member of this cluster")
-		}
+	if slices.ContainsFunc(nodes, func(n nodeJSON) bool { return n.Name != name && management.MatchesNodeName(n.Name, args[0]) }) {
+		return c.out.message("The node is already a member of this cluster")
 	}
 	return reinitialize(c, "/join", control.ResetRequest{Other: args[0]})
 }

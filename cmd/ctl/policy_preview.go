@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/dryrun"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const policyPreviewHelp = "With --dry-run, the node checks the policy and changes nothing. It shows the queues and exchanges that the policy " +
@@ -101,11 +103,7 @@ func writeTargetNames(b *strings.Builder, noun string, count int, names []string
 	if count > 1 {
 		noun += "s"
 	}
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = fmt.Sprintf("%q", name)
-	}
-	fmt.Fprintf(b, " * %d %s: %s", count, noun, strings.Join(quoted, ", "))
+	fmt.Fprintf(b, " * %d %s: %s", count, noun, strings.Join(xslices.Map(names, strconv.Quote), ", "))
 	if more := count - len(names); more > 0 {
 		fmt.Fprintf(b, " and %d more", more)
 	}

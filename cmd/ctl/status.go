@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // overview holds the fields of /api/overview that the tool uses.
@@ -94,13 +95,8 @@ func fetchStatus(c *call) (*nodeStatus, error) {
 }
 
 // own filters the cluster's listeners down to those of the node that s describes.
-func (s *nodeStatus) own() (list []listener) {
-	for _, l := range s.overview.Listeners {
-		if l.Node == s.node.Name {
-			list = append(list, l)
-		}
-	}
-	return list
+func (s *nodeStatus) own() []listener {
+	return xslices.Filter(s.overview.Listeners, func(l listener) bool { return l.Node == s.node.Name })
 }
 
 // text renders the status with rabbitmqctl's sections and labels.

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -40,10 +41,8 @@ var facilities = strings.Fields("kern user mail daemon auth syslog lpr news uucp
 
 // ParseFacility parses a facility name.
 func ParseFacility(name string) (Facility, error) {
-	for i, known := range facilities {
-		if name == known {
-			return Facility(i), nil
-		}
+	if i := slices.Index(facilities, name); i >= 0 {
+		return Facility(i), nil
 	}
 	return 0, fmt.Errorf("%q is not a syslog facility; use one of: %s", name, strings.Join(facilities, ", "))
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 	streamclient "github.com/warrenmq/warren/internal/broker/stream/client"
 	"github.com/warrenmq/warren/internal/stream/frame"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // copyCredit is the number of chunks that the source may send ahead.
@@ -331,9 +332,6 @@ func (s *copyStep) encode(header backup.Header, name queueName) (*bytes.Buffer, 
 	return file, cmp.Or(err, w.Close())
 }
 
-func namedValues(values map[string]uint64) (list []queue.NamedValue) {
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		list = append(list, queue.NamedValue{Name: name, Value: values[name]})
-	}
-	return list
+func namedValues(values map[string]uint64) []queue.NamedValue {
+	return xslices.Map(slices.Sorted(maps.Keys(values)), func(name string) queue.NamedValue { return queue.NamedValue{Name: name, Value: values[name]} })
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/capture"
+	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // assembleCapture makes this node's replicas available to backups. It returns two functions for taking a backup from this node. The first
@@ -36,11 +38,8 @@ func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc)
 }
 
 // queueGroupIDs lists the groups that a backup waits for.
-func (b *builder) queueGroupIDs() (ids []uint64) {
-	for _, g := range b.cluster.Meta.RequiredGroups() {
-		ids = append(ids, g.ID)
-	}
-	return ids
+func (b *builder) queueGroupIDs() []uint64 {
+	return xslices.Map(b.cluster.Meta.RequiredGroups(), func(g meta.GroupInfo) uint64 { return g.ID })
 }
 
 // asCapture converts c to a management.Capture, making sure that a nil pointer does not become a non-nil interface value.

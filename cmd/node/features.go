@@ -30,6 +30,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/cmd/node/internal/settling"
 	"github.com/warrenmq/warren/internal/broker/optional/grants"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 var _ grants.Finder = (*meta.Meta)(nil)
@@ -127,9 +128,7 @@ func (b *builder) newResetter() *reset.Resetter {
 	for _, u := range b.cfg.NewVHosts.Users {
 		cfg.DefaultUsers = append(cfg.DefaultUsers, u.Permission.User)
 	}
-	for _, p := range b.cfg.NewVHosts.Policies {
-		cfg.DefaultPolicies = append(cfg.DefaultPolicies, p.Policy.Name)
-	}
+	cfg.DefaultPolicies = xslices.Map(b.cfg.NewVHosts.Policies, func(p VHostPolicy) string { return p.Policy.Name })
 	return reset.New(cfg)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/listener"
@@ -164,9 +165,8 @@ func (n *Node) withRecoveryAdvice(err error) error {
 func (n *Node) close() error {
 	n.endpoints.CloseAMQP()
 	var errs []error
-	for i := len(n.closers) - 1; i >= 0; i-- {
-		err := n.closers[i].Close()
-		if !errors.Is(err, net.ErrClosed) {
+	for _, c := range slices.Backward(n.closers) {
+		if err := c.Close(); !errors.Is(err, net.ErrClosed) {
 			errs = append(errs, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standalone"
 	"github.com/warrenmq/warren/internal/revert"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // assembleRejoin creates the component that returns this node to its cluster after the loss of its disk.
@@ -138,9 +139,6 @@ func (b *builder) missingMembers() func() []membership.Missing {
 }
 
 // registered returns the ServerIDs of the nodes in the meta group.
-func (b *builder) registered() (ids []string) {
-	for _, node := range b.cluster.Meta.Nodes() {
-		ids = append(ids, node.ID)
-	}
-	return ids
+func (b *builder) registered() []string {
+	return xslices.Map(b.cluster.Meta.Nodes(), func(node meta.Node) string { return node.ID })
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // assembleStandby creates both ends of the warm standby, because a node's cluster can take either role. It must run before
@@ -132,11 +133,8 @@ func (u groupUses) unlisted() (recovered map[uint64]uint64, unproven []uint64) {
 	return recovered, unproven
 }
 
-func (u groupUses) used() (groups []uint64) {
-	for _, g := range u.m.GroupsInUse() {
-		groups = append(groups, g.ID)
-	}
-	return groups
+func (u groupUses) used() []uint64 {
+	return xslices.Map(u.m.GroupsInUse(), func(g meta.GroupInfo) uint64 { return g.ID })
 }
 
 func (u groupUses) empty(group uint64) bool { return u.all()[group] == round.Unused }

@@ -10,12 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 	"github.com/warrenmq/warren/internal/controlnet"
 	"github.com/warrenmq/warren/internal/optional"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // start starts the components in order. It returns once the node accepts clients.
@@ -128,12 +130,7 @@ func (b *builder) waitsFor(what string) { b.health.SetWaiting(func() string { re
 
 // awaitedCluster describes what a node without a cluster waits for.
 func (b *builder) awaitedCluster() string {
-	others := 0
-	for _, m := range b.view.Members() {
-		if m.Alive && m.ID != b.cluster.Self.Node {
-			others++
-		}
-	}
+	others := xslices.Count(b.view.Members(), func(m membership.Member) bool { return m.Alive && m.ID != b.cluster.Self.Node })
 	switch expect, other := b.discovery.Expect, b.cluster.Members.OtherSecret(); {
 	case other != "":
 		return "its cluster (" + other + " has a different cluster secret)"

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // lossHorizon is the assumed time to finish the restore and start the consumers. A message that expires sooner counts as lost.
@@ -83,10 +84,7 @@ type deadLetterRoutes struct{ saved, now deadLetterRoute }
 // gap describes a dead-letter target queue that is reachable in the backup but would not be after the restore. It returns "" if there is no
 // such queue, or if the queue's dead-letter route has changed and the new route reaches at least one queue.
 func (r deadLetterRoutes) gap(before, after *model) string {
-	reached := make(map[restore.Name]bool)
-	for _, n := range r.now.targets(after) {
-		reached[n] = true
-	}
+	reached := xmaps.SetOf(r.now.targets(after))
 	missing := slices.DeleteFunc(r.saved.targets(before), func(n restore.Name) bool { return reached[n] })
 	if len(missing) == 0 || (r.saved != r.now && len(reached) > 0) {
 		return ""

@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // statusTimeout is the timeout for querying the progress of an interrupted restore.
@@ -248,13 +249,8 @@ func (r *run) chooseScope(all []definition) error {
 	return nil
 }
 
-func (r *run) omitted() (n int) {
-	for _, o := range r.summary.Omitted {
-		if r.scope.has(restore.Name{VHost: o.VHost, Name: o.Name}) {
-			n++
-		}
-	}
-	return n
+func (r *run) omitted() int {
+	return xslices.Count(r.summary.Omitted, func(o backup.Omitted) bool { return r.scope.has(restore.Name{VHost: o.VHost, Name: o.Name}) })
 }
 
 func (r *run) apply(ctx context.Context, p *plan) error {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // ring is an exchange that partitions messages across its bindings. Adding or removing a binding can move keys between the other bindings.
@@ -107,11 +109,7 @@ func (r ring) keyWarning(order []definition, exact, inUse bool) string {
 }
 
 func identities(list []definition) map[string]bool {
-	set := make(map[string]bool, len(list))
-	for _, d := range list {
-		set[d.String()] = true
-	}
-	return set
+	return xmaps.SetOf(xslices.Map(list, definition.String))
 }
 
 func without(list, others []definition) []definition {

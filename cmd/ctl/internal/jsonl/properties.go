@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // maxPropertyBytes limits the JSON of a message's properties. Decoded JSON takes many times its size in memory.
@@ -38,11 +39,8 @@ func textProperties(p *wire.Properties) []textProperty {
 	}
 }
 
-func textsOf(p *wire.Properties) (texts []*string) {
-	for _, t := range textProperties(p) {
-		texts = append(texts, t.value)
-	}
-	return texts
+func textsOf(p *wire.Properties) []*string {
+	return xslices.Map(textProperties(p), func(t textProperty) *string { return t.value })
 }
 
 // escapeIfNeeded percent-encodes all texts if one of them is not valid UTF-8, and reports whether it did.

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 var formats = []string{"raw_json", "pretty_json", "tsv", "long", "table", "kvp", "bash"}
@@ -207,10 +209,7 @@ func (t table) render(format string, quiet bool) string {
 // lines returns each row as its formatted cells, joined by the separator.
 func (t table) lines(separator string, format func(column, text string) string) (lines []string) {
 	for _, r := range t.rows {
-		cells := make([]string, len(t.columns))
-		for i, column := range t.columns {
-			cells[i] = format(column, r[column])
-		}
+		cells := xslices.Map(t.columns, func(column string) string { return format(column, r[column]) })
 		lines = append(lines, strings.Join(cells, separator))
 	}
 	return lines

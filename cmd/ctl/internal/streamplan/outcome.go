@@ -2,9 +2,11 @@ package streamplan
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/warrenmq/warren/internal/objectstore/manifest"
 	"github.com/warrenmq/warren/internal/remedy"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Outcome describes what happened to one stream.
@@ -48,12 +50,7 @@ func (o *Outcome) Describe(dryRun bool) (text string, details []string) {
 	if !o.Restored {
 		text = fmt.Sprintf("Cannot restore %s: %s.", name, o.Error)
 	}
-	for _, gap := range o.Gaps {
-		details = append(details, gap.String())
-	}
-	for _, jump := range o.Jumps {
-		details = append(details, jump.String())
-	}
+	details = slices.Concat(xslices.Map(o.Gaps, manifest.Gap.String), xslices.Map(o.Jumps, manifest.Jump.String))
 	for _, key := range o.Superseded {
 		details = append(details, key+" is ignored, because a newer object has some of its offsets")
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/clients"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Node collects the metrics of a node and of the queues that it leads.
@@ -51,11 +52,7 @@ func (n *Node) Totals() metrics.Node {
 			f.Peers = append(f.Peers, m.Name)
 		}
 	}
-	for _, name := range n.View.Names() {
-		if !alive[name] && name != n.Name {
-			f.Unreachable++
-		}
-	}
+	f.Unreachable = xslices.Count(n.View.Names(), func(name string) bool { return !alive[name] && name != n.Name })
 	t := n.Engines.Totals()
 	f.Queues = metrics.Queues{Ready: t.Ready, Unacked: t.Unacked, Bytes: t.Bytes, DeadLetters: t.DeadLetters, Scheduled: t.Scheduled, Oldest: t.Oldest}
 	led := n.Engines.Led()
@@ -64,11 +61,9 @@ func (n *Node) Totals() metrics.Node {
 		for _, group := range led {
 			f.Queues.Count += t.CountIn(group)
 		}
-		for _, q := range t.PausedQueues() {
-			if q.Home == n.View.Self().Node || slices.Contains(led, q.Group) {
-				f.Queues.Paused++
-			}
-		}
+		f.Queues.Paused = xslices.Count(t.PausedQueues(), func(q *topology.Queue) bool {
+			return q.Home == n.View.Self().Node || slices.Contains(led, q.Group)
+		})
 	})
 	return f
 }

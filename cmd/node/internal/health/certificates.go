@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/internal/certs"
 	model "github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // problemsPerKindMax limits the size of a node's report. Further problems of a kind appear when the first ones are resolved.
@@ -58,12 +59,9 @@ func (c Certificates) problems() (found []model.CertificateProblem, counts map[s
 }
 
 // Warnings describes the problems.
-func (c Certificates) Warnings() (texts []string) {
+func (c Certificates) Warnings() []string {
 	found, _ := c.problems()
-	for _, p := range found {
-		texts = append(texts, p.String())
-	}
-	return texts
+	return xslices.Map(found, model.CertificateProblem.String)
 }
 
 func (c Certificates) assess(item *certs.Item) (kind string, at time.Time) {

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
@@ -26,6 +27,7 @@ import (
 	model "github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/revert"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 var errBehind = errors.New("some replicas on this node have not caught up or are not voters yet, or a queue group has no leader")
@@ -236,10 +238,6 @@ func (c *Checker) Health() management.Health {
 	if l := c.cfg.Clients.Broker.Load(); l != nil {
 		h.Connections, h.MostConnections = l.Open(), l.MaxOpen()
 	}
-	for _, m := range c.cfg.View.Members() {
-		if m.Alive {
-			h.Online++
-		}
-	}
+	h.Online = xslices.Count(c.cfg.View.Members(), func(m membership.Member) bool { return m.Alive })
 	return h
 }

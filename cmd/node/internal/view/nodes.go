@@ -10,16 +10,15 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Self identifies this node's process.
 func (v *View) Self() leader.EdgeID { return v.c.Self }
 
 // Names returns the sorted names of all nodes. Each name appears once, even if the node has rejoined with a new ServerID.
-func (v *View) Names() (names []string) {
-	for _, m := range v.c.Meta.Nodes() {
-		names = append(names, m.Name)
-	}
+func (v *View) Names() []string {
+	names := xslices.Map(v.c.Meta.Nodes(), func(m meta.Node) string { return m.Name })
 	slices.Sort(names)
 	return slices.Compact(names)
 }

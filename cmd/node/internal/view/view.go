@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/internal/revert"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Components holds a node's cluster components. The components call each other through a View, so create the View first, from an empty
@@ -70,9 +71,7 @@ func (v *View) QueueName(id queue.ID) (name string, ok bool) {
 // QueuesIn returns the queues that are defined in a group.
 func (v *View) QueuesIn(id uint64) (queues []queue.ID) {
 	v.c.Meta.View(func(t *topology.Topology) {
-		for _, q := range t.QueuesIn(id) {
-			queues = append(queues, q.ID)
-		}
+		queues = xslices.Map(t.QueuesIn(id), func(q *topology.Queue) queue.ID { return q.ID })
 	})
 	return queues
 }
