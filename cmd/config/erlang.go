@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -210,9 +211,7 @@ func (s *Settings) checkDefinitionSources(lines []conf.Setting) {
 // hosts, because advanced.config is easy to overlook.
 func (s *Settings) useErlangNames() {
 	for _, row := range s.table {
-		if name := s.erlang.nameOf(row); name != "" {
-			row.setAs = name
-		}
+		row.setAs = cmp.Or(s.erlang.nameOf(row), row.setAs)
 	}
 	if row := s.row("loopback-users"); row.setAs == "rabbit.loopback_users" && !slices.Contains(s.Node.LoopbackUsers, "guest") {
 		s.warn("%s: %s lets the user \"guest\" log in from other hosts", row.source, row.setAs)

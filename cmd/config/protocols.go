@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -17,9 +18,7 @@ import (
 // keyed fills in missing flag names. It derives each name from the setting's key, with hyphens as separators.
 func keyed(rows ...Setting) []Setting {
 	for i := range rows {
-		if rows[i].Flag == "" {
-			rows[i].Flag = flagOf(rows[i].Keys)
-		}
+		rows[i].Flag = cmp.Or(rows[i].Flag, flagOf(rows[i].Keys))
 	}
 	return rows
 }

@@ -176,12 +176,7 @@ func (c *Client) Upload(ctx context.Context, path string, text []byte) ([]byte, 
 
 // Send sends v as JSON with the given HTTP method, and discards the response body.
 func (c *Client) Send(ctx context.Context, method, path string, v any) error {
-	body, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	_, _, err = c.do(ctx, method, path, body, nil)
-	return err
+	return c.Request(ctx, method, path, v, nil)
 }
 
 // Delete sends a DELETE request. The optional reason is passed on to any clients that the deletion disconnects.
@@ -264,10 +259,7 @@ func refusalText(code int, body []byte) string {
 	if json.Unmarshal(body, &field) == nil && fieldProblems[field.Reason[0]] != "" {
 		return fmt.Sprintf(fieldProblems[field.Reason[0]], field.Reason[1])
 	}
-	if text := strings.TrimSpace(string(body)); text != "" {
-		return text
-	}
-	return http.StatusText(code)
+	return cmp.Or(strings.TrimSpace(string(body)), http.StatusText(code))
 }
 
 // fieldProblems holds a sentence for each error that the HTTP API reports as a pair, as RabbitMQ does.

@@ -25,10 +25,7 @@ func connectionCommands() []*command {
 				if err == nil {
 					err = c.node.Delete(c.ctx, control.Path("connections", name), args[1])
 				}
-				if isMissing(err) {
-					return &failure{code: exitData, text: fmt.Sprintf("connection '%s' not found", args[0])}
-				}
-				return c.succeeded(err)
+				return c.succeeded(orMissing(err, &failure{code: exitData, text: fmt.Sprintf("connection '%s' not found", args[0])}))
 			},
 		},
 		{

@@ -45,10 +45,7 @@ func linkCommands() []*command {
 func changeLink(c *call, verb, kind, name, path string) error {
 	c.out.banner("%s %s '%s' in vhost '%s' ...", verb, kind, name, c.vhost)
 	_, err := c.node.Put(c.ctx, path, nil)
-	if isMissing(err) {
-		return &failure{code: exitData, text: "There is no " + kind + " '" + name + "' in vhost '" + c.vhost + "'"}
-	}
-	return c.succeeded(err)
+	return c.succeeded(orMissing(err, &failure{code: exitData, text: "There is no " + kind + " '" + name + "' in vhost '" + c.vhost + "'"}))
 }
 
 // blankIfMissing returns a function that sets the missing columns of a row to "".

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/plural"
 )
 
 // selection holds the criteria for selecting messages in a queue or a delayed-message exchange.
@@ -368,12 +369,7 @@ func operateOnce(c *call, what, queue string, s selection, to map[string]any, af
 	return one, orMissing(err, noObject())
 }
 
-func messageCount(n uint64) string {
-	if n == 1 {
-		return "1 message"
-	}
-	return fmt.Sprintf("%d messages", n)
-}
+func messageCount(n uint64) string { return plural.Count(n, "message") }
 
 // messagesIn returns an upper bound on the selected messages: the number of listed, delayed, dead-lettered or queued ones, before
 // filtering.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/dryrun"
+	"github.com/warrenmq/warren/internal/plural"
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
@@ -100,10 +101,7 @@ func writeTargetNames(b *strings.Builder, noun string, count int, names []string
 	if count == 0 {
 		return
 	}
-	if count > 1 {
-		noun += "s"
-	}
-	fmt.Fprintf(b, " * %d %s: %s", count, noun, strings.Join(xslices.Map(names, strconv.Quote), ", "))
+	fmt.Fprintf(b, " * %s: %s", plural.Count(count, noun), strings.Join(xslices.Map(names, strconv.Quote), ", "))
 	if more := count - len(names); more > 0 {
 		fmt.Fprintf(b, " and %d more", more)
 	}

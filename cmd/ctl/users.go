@@ -144,11 +144,7 @@ func addUser(c *call, args []string, hashed bool) error {
 	}
 	welcome := fmt.Sprintf("Done. Don't forget to grant the user permissions to some virtual hosts! See '%s help set_permissions' to learn more.", c.tool.Program)
 	if c.formatter == "json" {
-		name, err := c.node.name()
-		if err != nil {
-			return err
-		}
-		return c.out.printJSON(map[string]any{"status": "ok", "node": name, "message": welcome})
+		return c.printWithNode("", map[string]any{"status": "ok", "message": welcome})
 	}
 	c.out.banner("%s", welcome)
 	return nil

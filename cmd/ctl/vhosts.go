@@ -127,10 +127,7 @@ func protection(name, short, banner string, on bool) *command {
 func changeVHost(c *call, name string, change map[string]any) error {
 	var found map[string]any
 	if err := c.node.Get(c.ctx, control.Path("vhosts", name), &found); err != nil {
-		if isMissing(err) {
-			return &failure{code: exitData, text: fmt.Sprintf("Virtual host %q does not exist", name)}
-		}
-		return err
+		return orMissing(err, &failure{code: exitData, text: fmt.Sprintf("Virtual host %q does not exist", name)})
 	}
 	_, err := c.node.Put(c.ctx, control.Path("vhosts", name), change)
 	return c.succeeded(err)

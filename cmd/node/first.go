@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
+	"github.com/warrenmq/warren/internal/defaults"
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
@@ -76,9 +77,7 @@ func (f First) withDefaults() First {
 			*field.to = field.value
 		}
 	}
-	if f.Tags == nil {
-		f.Tags = []string{"administrator"}
-	}
+	defaults.Set(&f.Tags, []string{"administrator"})
 	return f
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -72,12 +73,8 @@ func (c *Config) usableMemory() uint64 {
 // defaults are generous, because RabbitMQ has no such limits, and existing applications may send large messages on many channels at once.
 func (c *Config) partialMessageLimits() (one, all uint64) {
 	total := c.usableMemory()
-	if one = c.UnfinishedBytes; one == 0 {
-		one = max(min(total/32, 256<<20), 4*c.MaxMessageBytes)
-	}
-	if all = c.UnfinishedTotal; all == 0 {
-		all = total / 4
-	}
+	one = cmp.Or(c.UnfinishedBytes, max(min(total/32, 256<<20), 4*c.MaxMessageBytes))
+	all = cmp.Or(c.UnfinishedTotal, total/4)
 	one = max(one, c.MaxMessageBytes)
 	return one, max(all, one)
 }

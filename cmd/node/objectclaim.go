@@ -28,15 +28,9 @@ func (b *builder) assembleClaim() {
 		b.claim.Register(b.server)
 		return
 	}
-	members := func() (ids []string) {
-		for _, n := range b.cluster.Meta.Nodes() {
-			ids = append(ids, n.ID)
-		}
-		return ids
-	}
 	b.claim = bucketclaim.New(bucketclaim.Config{
 		Store: b.objectStore, Self: b.cluster.Self.Node, ClusterID: b.view.ClusterID,
-		Peers: bucketclaim.Cluster{MemberIDs: members, RunningIDs: b.view.Running, Conn: b.conns.Conn},
+		Peers: bucketclaim.Cluster{MemberIDs: b.registered, RunningIDs: b.view.Running, Conn: b.conns.Conn},
 		Disk:  b.cfg.World.FS, Path: b.cfg.path(claimFile), Location: b.location, Logger: b.cfg.Logger,
 	})
 	b.claim.Register(b.server)

@@ -14,10 +14,7 @@ func (b *builder) standbyParts(groups round.Groups) []round.Part {
 	m := b.cluster.Meta
 	parts := mqttcopy.New(mqttcopy.Config{
 		Store: b.retained, Current: m.Current, Unfinished: b.mqttFlows.Unfinished, Propose: groups.Propose, Memory: b.memory.Budget,
-		HasVHost: func(name string) (exists bool) {
-			m.View(func(t *topology.Topology) { exists = t.VHost(name) != nil })
-			return exists
-		},
+		HasVHost: b.view.HasVHost,
 		GroupOf: func(id queue.ID) (group uint64) {
 			m.View(func(t *topology.Topology) {
 				if q := t.QueueByID(id); q != nil {

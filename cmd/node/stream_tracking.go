@@ -33,10 +33,8 @@ func (b *builder) assembleStreamTracker() {
 			return vhost
 		},
 		NodeName: func(serverID string) string {
-			for _, n := range b.cluster.Meta.Nodes() {
-				if n.ID == serverID {
-					return n.Name
-				}
+			if n, ok := b.cluster.Meta.Node(serverID); ok {
+				return n.Name
 			}
 			return serverID
 		},

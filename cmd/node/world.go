@@ -38,11 +38,9 @@ func (w World) withDefaults() World {
 	}
 	defaults.Set(&w.MetaStores, meta.OpenStores)
 	defaults.Set(&w.Stable, func(path string, stall time.Duration) (Stable, error) { return stable.Open(path, stall) })
-	if w.Snapshots == nil {
-		w.Snapshots = func(dir string, group uint64) (raft.SnapshotStore, error) {
-			return snapshots.Open(snapshotsOf(dir, group))
-		}
-	}
+	defaults.Set(&w.Snapshots, func(dir string, group uint64) (raft.SnapshotStore, error) {
+		return snapshots.Open(snapshotsOf(dir, group))
+	})
 	defaults.Set(&w.DropSnapshots, func(dir string, group uint64) error { return os.RemoveAll(snapshotsOf(dir, group)) })
 	defaults.Set(&w.Resources, func(folders ...string) alarm.Resources { return alarm.NewMachine(folders...) })
 	defaults.Set(&w.WallClock, time.Now)

@@ -58,7 +58,7 @@ func Consume(ctx context.Context, ch *amqpclient.Channel, queue string, argument
 	if errors.Is(err, errIdle) {
 		err = nil
 	}
-	err = firstError(err, c.finish(ctx))
+	err = cmp.Or(err, c.finish(ctx))
 	return c.acked, err
 }
 
@@ -114,7 +114,7 @@ func (c *consumer) next(ctx context.Context) ([]amqpclient.Delivery, error) {
 }
 
 func (c *consumer) write(ctx context.Context, d amqpclient.Delivery) error {
-	if err := firstError(ctx.Err(), c.ch.Err()); err != nil { // after the channel has ended, the broker has already requeued d
+	if err := cmp.Or(ctx.Err(), c.ch.Err()); err != nil { // after the channel has ended, the broker has already requeued d
 		return err
 	}
 	b, err := c.Format(d)
@@ -153,7 +153,7 @@ func (c *consumer) finish(ctx context.Context) error {
 	if err == nil {
 		err = c.ack(len(c.written))
 	}
-	if err := firstError(err, c.ch.Close(ctx)); err != nil {
+	if err := cmp.Or(err, c.ch.Close(ctx)); err != nil {
 		return fmt.Errorf("cannot acknowledge the last messages, so they may be delivered again: %w", err)
 	}
 	return nil

@@ -5,6 +5,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,25 +63,18 @@ func Publish(ctx context.Context, ch *amqpclient.Channel, next func() (Input, er
 	p := publisher{ch: ch, confirms: confirms, pending: make(map[uint64]int), accepted: make(map[permission]bool)}
 	err = p.sendAll(ctx, next, count)
 	if ctx.Err() == nil {
-		err = firstError(err, p.await(ctx, 0))
+		err = cmp.Or(err, p.await(ctx, 0))
 	}
 	if ctx.Err() != nil {
 		finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 		defer cancel()
-		err = firstError(err, p.await(finishing, 0))
+		err = cmp.Or(err, p.await(finishing, 0))
 	}
 	tally := p.result()
 	if err == nil && tally.Unroutable+tally.Rejected > 0 {
 		err = ErrNotStored
 	}
 	return tally, err
-}
-
-func firstError(first, second error) error {
-	if first != nil {
-		return first
-	}
-	return second
 }
 
 type publisher struct {
