@@ -111,18 +111,10 @@ func (d *diagnosis) text() string {
 	lines := []string{fmt.Sprintf("Verdict: %s. %s.", d.Verdict, d.Summary)}
 	for _, f := range d.Findings {
 		lines = append(lines, "", fmt.Sprintf("%s: %s [%s]", strings.ToUpper(f.Severity), f.Summary, f.Kind))
-		for _, line := range f.Evidence {
-			lines = append(lines, "  "+line)
-		}
-		for _, client := range f.Publishers {
-			lines = append(lines, "  Publisher: "+client.text())
-		}
-		for _, client := range f.Consumers {
-			lines = append(lines, "  Consumer: "+client.text())
-		}
-		for _, client := range f.Clients {
-			lines = append(lines, "  Client: "+client.text())
-		}
+		lines = append(lines, prefixed("  ", f.Evidence)...)
+		lines = append(lines, prefixed("  Publisher: ", texts(f.Publishers))...)
+		lines = append(lines, prefixed("  Consumer: ", texts(f.Consumers))...)
+		lines = append(lines, prefixed("  Client: ", texts(f.Clients))...)
 		lines = append(lines, "  Remedy: "+f.Remedy)
 	}
 	for _, f := range d.Silenced {
@@ -140,7 +132,7 @@ func (d *diagnosis) text() string {
 	return strings.Join(lines, "\n")
 }
 
-func (c *findingClient) text() string {
+func (c findingClient) String() string {
 	text := c.Connection
 	if c.Name != "" {
 		text = fmt.Sprintf("%q (%s)", c.Name, c.Connection)

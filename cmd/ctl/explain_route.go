@@ -231,9 +231,7 @@ func (r *routeReport) text() string {
 	for _, dead := range r.DeadLetters {
 		lines = append(lines, "", fmt.Sprintf("Dead letters of queue %q, with routing key %q:", dead.Queue, dead.RoutingKey), "  "+dead.Summary)
 		for _, step := range dead.Steps {
-			for _, line := range step.lines() {
-				lines = append(lines, "  "+line)
-			}
+			lines = append(lines, prefixed("  ", step.lines())...)
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -262,16 +260,10 @@ func (s *explainedStep) lines() []string {
 	if s.Missing {
 		lines = append(lines, "  The exchange does not exist.")
 	}
-	for _, note := range s.Notes {
-		lines = append(lines, "  "+note)
-	}
-	for _, b := range s.Matched {
-		lines = append(lines, b.line())
-	}
+	lines = append(lines, prefixed("  ", s.Notes)...)
+	lines = append(lines, texts(s.Matched)...)
 	lines = appendOmitted(lines, s.MatchedCount-len(s.Matched), "matching bindings")
-	for _, b := range s.Unmatched {
-		lines = append(lines, b.line())
-	}
+	lines = append(lines, texts(s.Unmatched)...)
 	lines = appendOmitted(lines, s.UnmatchedCount-len(s.Unmatched), "other bindings")
 	if a := s.Alternate; a != nil {
 		state := "not used"
@@ -286,7 +278,7 @@ func (s *explainedStep) lines() []string {
 	return lines
 }
 
-func (b *explainedBinding) line() string {
+func (b explainedBinding) String() string {
 	state := "match"
 	switch {
 	case b.NearMiss:

@@ -114,7 +114,7 @@ func (s *nodeStatus) text(unit string) string {
 	}
 	fmt.Fprintf(&b, "\nPlugins\n\nEnabled plugins:\n\n * %s\n", strings.Join(n.EnabledPlugins, "\n * "))
 	fmt.Fprintf(&b, "\nData directory\n\nNode data directory: %s\n", n.DataDir)
-	fmt.Fprintf(&b, "\nConfig files\n\n%s\n\nLog file(s)\n\n%s\n", orNone(items(n.ConfigFiles)), orNone(items(n.LogFiles)))
+	fmt.Fprintf(&b, "\nConfig files\n\n%s\n\nLog file(s)\n\n%s\n", orNone(prefixed(" * ", n.ConfigFiles)), orNone(prefixed(" * ", n.LogFiles)))
 	fmt.Fprintf(&b, "\nAlarms\n\n%s\n", orNone(texts(s.alarms)))
 	fmt.Fprintf(&b, "\nMemory\n\nTotal memory used: %s\nCalculation strategy: rss\nMemory high watermark setting: %s, computed to: %s\n",
 		in(n.MemUsed, unit), watermarkText(n.MemWatermark), in(n.MemLimit, unit))
@@ -171,12 +171,9 @@ func watermarkText(setting string) string {
 	return setting
 }
 
-// items formats each name as a line of a bulleted list.
-func items(names []string) (lines []string) {
-	for _, name := range names {
-		lines = append(lines, " * "+name)
-	}
-	return lines
+// prefixed returns the lines with a prefix, such as a bullet or an indent, before each.
+func prefixed(prefix string, lines []string) []string {
+	return xslices.Map(lines, func(line string) string { return prefix + line })
 }
 
 func orNone(lines []string) string {

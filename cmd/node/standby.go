@@ -99,9 +99,11 @@ func (b *builder) newGroupLeaders() *groups.Groups {
 	return service
 }
 
-func (b *builder) recoveryEpochs() map[uint64]uint64 {
+func (b *builder) recoveryEpochs() map[uint64]uint64 { return epochsOf(b.cluster.Meta.Groups()) }
+
+func epochsOf(groups []meta.GroupInfo) map[uint64]uint64 {
 	epochs := make(map[uint64]uint64)
-	for _, g := range b.cluster.Meta.Groups() {
+	for _, g := range groups {
 		epochs[g.ID] = g.Life
 	}
 	return epochs

@@ -23,13 +23,7 @@ func (b *builder) standbyParts(groups round.Groups) []round.Part {
 			})
 			return group
 		},
-		RecoveryEpochs: func() map[uint64]uint64 {
-			epochs := make(map[uint64]uint64)
-			for _, g := range m.GroupsInUse() {
-				epochs[g.ID] = g.Life
-			}
-			return epochs
-		},
+		RecoveryEpochs: func() map[uint64]uint64 { return epochsOf(m.GroupsInUse()) },
 	})
 	return append(parts, checkpoints.New(checkpoints.Config{
 		Workers: m.Workers(), Current: m.Current, ClusterID: b.view.ClusterID, Memory: b.memory.Budget,

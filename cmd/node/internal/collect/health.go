@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/health"
 )
@@ -41,7 +42,7 @@ type assessment struct {
 func (h *Health) Collect(f *metrics.Families) {
 	report := h.Report()
 	serving := report.Refusal().Cause == "" && (h.Closed == nil || !h.Closed())
-	f.Gauge("warren_node_serving", "1 if clients can connect to this node and work, otherwise 0.", gauge(serving))
+	f.Gauge("warren_node_serving", "1 if clients can connect to this node and work, otherwise 0.", gauge.Of(serving))
 	verdict := health.Degraded
 	var c *health.Cluster
 	if report.Waiting == "" { // a starting node may have no cluster to query
@@ -60,7 +61,7 @@ func (h *Health) Collect(f *metrics.Families) {
 		float64(h.degradedGroups.Load()))
 	for _, v := range []health.State{health.Healthy, health.Degraded, health.Unknown} {
 		f.Gauge("warren_cluster_health", "1 for the current verdict on the nodes and replicas, as seen from this node, and 0 for the other verdicts.",
-			gauge(v == verdict), "verdict", string(v))
+			gauge.Of(v == verdict), "verdict", string(v))
 	}
 }
 
@@ -91,11 +92,11 @@ func addFindings(f *metrics.Families, c *health.Cluster) {
 		for _, kind := range nodeFindings {
 			found := slices.ContainsFunc(c.Problems, func(p health.Problem) bool { return p.Kind == kind && p.Node == n.Name })
 			f.Gauge("warren_node_finding", "1 if doctor on this node has a finding of this kind about the member, otherwise 0.",
-				gauge(found), "member", n.Name, "kind", kind)
+				gauge.Of(found), "member", n.Name, "kind", kind)
 		}
 		outages, _, _ := c.Flapping(n.Name)
 		f.Gauge("warren_node_flapping", "1 from a member's third unplanned outage in a series until it has had none for 10 minutes, otherwise 0.",
-			gauge(outages > 0), "member", n.Name)
+			gauge.Of(outages > 0), "member", n.Name)
 	}
 }
 
@@ -146,11 +147,4 @@ func (h *Health) start() *assessment {
 		h.running = nil
 	}()
 	return a
-}
-
-func gauge(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }

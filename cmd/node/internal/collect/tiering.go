@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cmd/node/internal/bucketclaim"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/xslices"
 )
@@ -24,7 +25,7 @@ func (t Tiering) Collect(f *metrics.Families) {
 	addObjectStore(f, t.Store)
 	f.Gauge("warren_object_store_cache_bytes", "Memory that this node uses to cache remote stream messages.", float64(t.Host.ObjectCacheBytes()))
 	f.Gauge("warren_object_store_ownership_in_doubt", "1 if this node neither uploads nor deletes objects, because its cluster may be a copy of another.",
-		gauge(t.Claim.Doubt() != ""))
+		gauge.Of(t.Claim.Doubt() != ""))
 	groups := xslices.Map(t.Host.Groups(), func(g *group.Group) group.TieringStatus { return g.Tiering() })
 	addTiering(f, groups)
 	addScrub(f, groups)
@@ -59,7 +60,7 @@ func addObjectStore(f *metrics.Families, store *objectstore.Monitor) {
 	current := storeState(store)
 	for _, state := range storeStates {
 		f.Gauge("warren_object_store_state", "1 for the state of this node's object store, and 0 for the other states. "+
-			"The state is none, unknown, working or the cause of a failure.", gauge(state == current), "state", string(state))
+			"The state is none, unknown, working or the cause of a failure.", gauge.Of(state == current), "state", string(state))
 	}
 	var s objectstore.Stats
 	if store != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/snapshots"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
@@ -117,10 +118,6 @@ func (w *Watcher) OpenSnapshots(group uint64) (raft.SnapshotStore, error) {
 
 // Collect adds the stall metrics.
 func (w *Watcher) Collect(f *metrics.Families) {
-	stalled := 0.0
-	if w.Stalled() {
-		stalled = 1
-	}
-	f.Gauge("warren_disk_stalled", "1 while the node's disk does not respond.", stalled)
+	f.Gauge("warren_disk_stalled", "1 while the node's disk does not respond.", gauge.Of(w.Stalled()))
 	f.Counter("warren_disk_stalls_total", "Number of times the node's disk did not respond for 1 second or longer.", w.monitor.Stalls())
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/xmpp"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
@@ -49,9 +50,5 @@ func (c Cluster) Collect(f *metrics.Families) {
 	if !c.Enabled {
 		return
 	}
-	connected := 0.0
-	if c.Flags.XMPPConnected.Load() {
-		connected = 1
-	}
-	f.Gauge("warren_xmpp_connected", "1 while this node's XMPP gateway is connected to the XMPP server.", connected)
+	f.Gauge("warren_xmpp_connected", "1 while this node's XMPP gateway is connected to the XMPP server.", gauge.Of(c.Flags.XMPPConnected.Load()))
 }

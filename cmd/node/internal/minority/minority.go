@@ -15,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -173,10 +174,7 @@ func (p *Pauser) resume(clients Clients) {
 
 // Collect adds the metrics.
 func (p *Pauser) Collect(f *metrics.Families) {
-	paused := 0.0
-	if p.Reason() != "" {
-		paused = 1
-	}
-	f.Gauge("warren_node_paused", "1 while pause_minority makes the node refuse clients, because it is cut off, its disk is stalled, or it is flapping.", paused)
+	f.Gauge("warren_node_paused", "1 while pause_minority makes the node refuse clients, because it is cut off, its disk is stalled, or it is flapping.",
+		gauge.Of(p.Reason() != ""))
 	f.Counter("warren_node_pauses_total", "Number of times pause_minority has made the node close its clients.", p.pauses.Load())
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/wait"
@@ -248,19 +249,13 @@ func (w *Watcher) Collect(f *metrics.Families) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, r := range resources {
-		slow := 0.0
-		if w.detector.cause == r.name {
-			slow = 1
-		}
-		f.Gauge("warren_node_slow", "1 while the node avoids leadership because it is much slower than its peers, by cause.", slow, "cause", r.name)
+		f.Gauge("warren_node_slow", "1 while the node avoids leadership because it is much slower than its peers, by cause.",
+			gauge.Of(w.detector.cause == r.name), "cause", r.name)
 	}
 	f.Gauge("warren_cpu_throttled_ratio", "Share of the last 5 seconds in which a cgroup's CPU limit stopped the node.",
 		min(w.throttle.stopped.Seconds()/throttleWindow.Seconds(), 1))
-	planned := 0.0
-	if time.Since(w.planned) < plannedFor {
-		planned = 1
-	}
-	f.Gauge("warren_planned_restart", "1 for 90 seconds after a peer was shut down or drained, and after it returned, otherwise 0.", planned)
+	f.Gauge("warren_planned_restart", "1 for 90 seconds after a peer was shut down or drained, and after it returned, otherwise 0.",
+		gauge.Of(time.Since(w.planned) < plannedFor))
 	byName := make(map[string]time.Duration) // a node that returned with an empty disk has two ServerIDs
 	for id, o := range w.peers {
 		name := security.NodeName(id)

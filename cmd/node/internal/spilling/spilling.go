@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 	"github.com/warrenmq/warren/broker/transient/spill"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 )
 
 // Spiller is a transient.Spiller that writes to a directory.
@@ -29,16 +30,13 @@ func New(l *transient.Log, fs log.FS, path string, cfg transient.SpillConfig) (S
 
 // Collect adds the memory and disk use of transient queues.
 func (sp Spiller) Collect(f *metrics.Families) {
-	s, stalled := sp.Stats(), 0.0
-	if s.Stalled {
-		stalled = 1
-	}
+	s := sp.Stats()
 	f.Gauge("warren_transient_memory_bytes", "Memory used by the messages of non-durable and exclusive queues.", float64(s.MemoryBytes))
 	f.Gauge("warren_transient_memory_limit_bytes",
 		"Memory limit for the messages of non-durable and exclusive queues. When half of it is used, messages are moved to disk.", float64(s.MemoryLimit))
 	f.Gauge("warren_transient_disk_bytes", "Disk space used by messages that non-durable and exclusive queues have moved out of memory.", float64(s.DiskBytes))
 	f.Gauge("warren_transient_spill_stalled",
-		"1 while non-durable and exclusive queues cannot move messages to disk because the disk is full or failing.", stalled)
+		"1 while non-durable and exclusive queues cannot move messages to disk because the disk is full or failing.", gauge.Of(s.Stalled))
 }
 
 // spillDir implements spill.Disk on a directory. It keeps no files open, so even a large backlog
