@@ -80,6 +80,9 @@ func (c *amqpClient) Declare(_ context.Context, t Topology, queue int) error {
 	if c.oneReplica {
 		args["x-quorum-initial-group-size"] = 1
 	}
+	if t.MaxLength > 0 {
+		args["x-max-length"] = t.MaxLength
+	}
 	if _, err := c.ch.QueueDeclare(name, true, false, false, false, args); err != nil {
 		return fmt.Errorf("declare queue %s: %w", name, err)
 	}

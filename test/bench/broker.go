@@ -123,6 +123,7 @@ type Topology struct {
 	QoS        uint8 // MQTT QoS level
 	Nodes      int   // number of nodes through which the queues are declared; 0 means the constant Nodes
 	AnyLeader  bool  // the broker may place a queue's leader on any node
+	MaxLength  int   // if set, an AMQP queue drops its oldest messages above this number
 }
 
 // Queue returns the name of a queue.

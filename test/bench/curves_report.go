@@ -4,6 +4,8 @@ package bench
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 )
 
@@ -115,22 +117,16 @@ func peakAboveIdle(samples []Result) float64 {
 	return float64(peak) / 1e6
 }
 
-// PublishCurves updates only the curves of the reference page, and their plots. root is the repository's directory.
-func PublishCurves(root string, r *Report) error {
+// SavePlots writes an SVG plot of each measured curve to dir, and returns the files' paths.
+func (r *Report) SavePlots(dir string) (paths []string, err error) {
 	for _, curve := range Curves() {
-		if len(r.points(IDWarren, curve)) == 0 {
-			return fmt.Errorf("the curves run has no valid point of the %s curve on %s; publish a complete run", curve, IDWarren)
+		if p := r.plot(curve); len(p.series) > 0 {
+			path := filepath.Join(dir, r.fileName()+"-"+curve+".svg")
+			if err := os.WriteFile(path, []byte(p.svg()), 0o644); err != nil {
+				return paths, fmt.Errorf("save the plots: %w", err)
+			}
+			paths = append(paths, path)
 		}
 	}
-	r = r.withoutBefore()
-	images := map[string]string{}
-	const sampling = "- **Samples:** 1 per point, with %g s of load. A broker has %g s to grow from one point to the next.\n" +
-		"\nA cross marks where a broker stopped, and the table below each plot shows each broker's last point.\n"
-	text := r.setup() + fmt.Sprintf(sampling, r.Duration.Seconds(), r.StepLimit.Seconds())
-	for _, curve := range Curves() {
-		title := curveTitles[curve].plot
-		text += "\n#### " + title + "\n\n" + imageLink(curve, title) + "\n" + r.CurveTable(curve)
-		images[curve] = r.plot(curve).svg()
-	}
-	return write(root, map[string]sections{referencePage: {"curves": text}}, images)
+	return paths, nil
 }

@@ -2,10 +2,7 @@
 
 package bench
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 var (
 	commitRate   = figure{"Commits/s", func(r Result) float64 { return r.PerSec }, true}
@@ -60,17 +57,4 @@ func (r *Report) FeatureTable() string {
 		lines = append(lines, []string{row.title, row.figure.title, baseline, result.String(), ratio})
 	}
 	return markdownTable(lines, 2)
-}
-
-// PublishFeatures updates only the feature table of the reference page. root is the repository's directory.
-func PublishFeatures(root string, r *Report) error {
-	if r.Duration < fullScheduleDuration {
-		return fmt.Errorf("the run has a duration of %v, which schedules too few messages; publish a run with at least %v",
-			r.Duration, fullScheduleDuration)
-	}
-	if err := r.checkSamples(FeatureWorkloads(0), IDWarren); err != nil {
-		return err
-	}
-	sampling := fmt.Sprintf("- **Samples:** %d per workload, with `-duration %v`. Scheduling is measured once.\n", r.Rounds, r.Duration)
-	return write(root, map[string]sections{referencePage: {"features": r.setup() + sampling + "\n" + r.FeatureTable()}}, nil)
 }

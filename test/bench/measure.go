@@ -61,6 +61,10 @@ func (s *session) sample(ctx context.Context, broker string, w Workload) (r Resu
 			return s.measurePattern(ctx, w, &r)
 		case IdleClients:
 			return s.measureIdleClients(ctx, &r)
+		case Bulk:
+			return s.measureBulk(ctx, w, &r)
+		case Failover:
+			return s.measureFailover(ctx, w, &r)
 		}
 		t := w.topology()
 		if w.UsesEveryNode() {

@@ -25,6 +25,10 @@ func printSample(out io.Writer, label string, r Result, took time.Duration) {
 	switch {
 	case r.Error != "":
 		fmt.Fprintf(out, "failed: %s\n", r.Error)
+	case r.ControlP50 != 0:
+		fmt.Fprintf(out, "%7.0f/s  CPU %7.1f µs  quiet p50 %7.2f ms  control p50 %7.2f ms%s\n", r.PerSec, r.CPU, millis(r.P50), millis(r.ControlP50), notes)
+	case r.ConfirmPause != 0:
+		fmt.Fprintf(out, "confirms paused for %.0f ms, and deliveries for %.0f ms%s\n", millis(r.ConfirmPause), millis(r.DeliveryPause), notes)
 	case r.KBPerConnection != 0:
 		fmt.Fprintf(out, "%d connections in %.1f s, each with %.0f µs of CPU time, %.1f KB at first and %.1f KB when idle\n",
 			r.Count, r.Seconds, r.CPU, r.KBPerNewConnection, r.KBPerConnection)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // The pages with generated sections, relative to the repository's directory.
@@ -30,8 +31,8 @@ type sections map[string]string
 // Publish writes one main run to the benchmark page, its charts, the reference page and the README. root is the repository's directory.
 func Publish(root string, r *Report) error {
 	r = r.withoutBefore()
-	if r.Duration < DefaultDuration {
-		return fmt.Errorf("the run has samples of %v; publish a run with at least %v", r.Duration, DefaultDuration)
+	if err := r.checkDuration(DefaultDuration); err != nil {
+		return err
 	}
 	brokers := []string{IDWarren, IDOneReplica, IDSevenNodes, IDRabbitMQ, IDClassic, IDFloor}
 	for _, b := range r.Brokers { // NATS is optional
@@ -48,22 +49,19 @@ func Publish(root string, r *Report) error {
 	return write(root, pages, images)
 }
 
-// PublishProtocols updates only the table for AMQP 1.0, MQTT and STOMP of the reference page. root is the repository's directory.
-func PublishProtocols(root string, r *Report) error {
-	r = r.withoutBefore()
-	if err := r.checkSamples(ProtocolWorkloads(0), IDRabbitMQ, IDWarren); err != nil {
-		return err
-	}
-	sampling := fmt.Sprintf("- **Samples:** %d per broker and workload, each with %g s of load.\n", r.Rounds, r.Duration.Seconds())
-	return write(root, map[string]sections{referencePage: {"protocols": r.setup() + sampling + "\n" + r.Table()}}, nil)
-}
-
 // withoutBefore returns a copy of r without the baseline build given by the -before flag. The documentation shows only the current build.
 func (r *Report) withoutBefore() *Report {
 	current := *r
 	current.Brokers = slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.ID == IDBefore })
 	current.Samples = slices.DeleteFunc(slices.Clone(r.Samples), func(s Result) bool { return s.Broker == IDBefore })
 	return &current
+}
+
+func (r *Report) checkDuration(least time.Duration) error {
+	if r.Duration < least {
+		return fmt.Errorf("the run has samples of %v; publish a run with at least %v", r.Duration, least)
+	}
+	return nil
 }
 
 // checkSamples keeps failed samples, too few samples and partial tables out of the documentation.
@@ -113,7 +111,7 @@ func write(root string, pages map[string]sections, images map[string]string) err
 // imagePath returns the path of a chart, relative to the docs directory.
 func imagePath(name string) string { return "images/bench-" + name + ".svg" }
 
-// imageLink shows a chart on mainPage or referencePage.
+// imageLink shows a chart on mainPage.
 func imageLink(name, title string) string {
 	return fmt.Sprintf("![%s](../%s)\n", title, imagePath(name))
 }

@@ -54,10 +54,15 @@ func (r *Report) sampling() string {
 	if r.HeadlineRounds > r.Rounds {
 		counts += fmt.Sprintf(", and %d for a headline ratio", r.HeadlineRounds)
 	}
+	return fmt.Sprintf("- **Samples:** %s. Each has %g s of load. Saturated, idle and stream samples take longer.\n", counts, r.Duration.Seconds()) +
+		r.disturbanceNotes()
+}
+
+// disturbanceNotes says how many samples were disturbed or taken again.
+func (r *Report) disturbanceNotes() string {
 	repeated, disturbed := r.disturbances()
-	text := fmt.Sprintf("- **Samples:** %s. Each has %g s of load. Saturated, idle and stream samples take longer.\n"+
-		"- **Disturbances:** %d of %d samples were repeated because of other load on the machine, and %d remained disturbed.\n",
-		counts, r.Duration.Seconds(), repeated, len(r.Samples), disturbed)
+	text := fmt.Sprintf("- **Disturbances:** %d of %d samples were repeated because of other load on the machine, and %d remained disturbed.\n",
+		repeated, len(r.Samples), disturbed)
 	if r.Retries > 0 {
 		text += fmt.Sprintf("- **Failed samples of other brokers that were tried again:** %d.\n", r.Retries)
 	}

@@ -63,10 +63,15 @@ func reload(t *testing.T, r *Report) *Report {
 
 func readImage(t *testing.T, root, name string) string {
 	t.Helper()
-	svg := readFile(t, root, "docs", imagePath(name))
+	return readSVG(t, filepath.Join(root, "docs", imagePath(name)))
+}
+
+func readSVG(t *testing.T, path string) string {
+	t.Helper()
+	svg := readFile(t, path)
 	check(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	if strings.Contains(svg, "NaN") || strings.Contains(svg, "Inf") {
-		t.Errorf("the %s image has an invalid coordinate:\n%s", name, svg)
+		t.Errorf("%s has an invalid coordinate:\n%s", path, svg)
 	}
 	return svg
 }
@@ -193,66 +198,56 @@ func TestPublishChangesNoPageIfOneLacksASection(t *testing.T) {
 	}
 }
 
-func TestCurvesArePublishedWithTheirPlots(t *testing.T) {
-	root, r := copyPages(t), &Report{Mode: ModeCurves, Brokers: brokers(IDRabbitMQ, IDWarren)}
+func TestCurvesHaveTablesAndPlots(t *testing.T) {
+	dir, r := t.TempDir(), &Report{Mode: ModeCurves, Brokers: brokers(IDRabbitMQ, IDWarren)}
 	add := func(broker, curve string, x int, stopped string) {
 		r.Samples = append(r.Samples, Result{
 			Broker: broker, Workload: curve, X: x, Stopped: stopped, Count: 1000, Seconds: 1, CPU: 40,
 			P50: time.Millisecond, P99: 9 * time.Millisecond, NodeRSS: []int64{40e6 + 20_000*int64(x), 40e6 + 10_000*int64(x)},
 		})
 	}
-	for _, curve := range Curves() {
-		if err := PublishCurves(root, r); err == nil || !strings.Contains(err.Error(), curve+" curve") {
-			t.Errorf("without the %s curve: %v", curve, err)
+	var tables string
+	for i, curve := range Curves() {
+		if paths, err := r.SavePlots(dir); err != nil || len(paths) != i {
+			t.Errorf("%d curves have the plots %v: %v", i, paths, err)
 		}
 		add(IDRabbitMQ, curve, 700, "too slow")
 		for _, x := range []int{0, 100, 10_000} {
 			add(IDWarren, curve, x, "")
 		}
+		tables += reload(t, r).CurveTable(curve)
 	}
-	check(t, PublishCurves(root, reload(t, r)))
-	checkContains(t, readFile(t, root, referencePage),
+	checkContains(t, tables,
 		"| warren | | 10,000 | 30.0 | 40.0 | 380 |", // KB per connection
 		"| warren | | 10,000 | 200 | 40.0 | 380 |",  // MB above idle
 		"| rabbitmq | too slow | 700 | | 40.0 | 101 |",
 	)
-	for _, curve := range Curves() {
-		checkContains(t, readImage(t, root, curve), "stopped here")
+	paths, err := r.SavePlots(dir)
+	if err != nil || len(paths) != len(Curves()) {
+		t.Fatalf("saved the plots %v: %v", paths, err)
+	}
+	for _, path := range paths {
+		checkContains(t, readSVG(t, path), "stopped here")
 	}
 }
 
-func TestProtocolBenchmarksUpdateOnlyTheirSectionOfThePage(t *testing.T) {
-	root, r := copyPages(t), &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 3}
+func TestProtocolTableComparesWarrenWithRabbitMQ(t *testing.T) {
+	r := &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 3}
 	for _, w := range ProtocolWorkloads(0) {
-		if err := PublishProtocols(root, r); err == nil {
-			t.Errorf("a run without workload %s was published", w.Name)
-		}
 		addSamples(r, w, IDRabbitMQ, 2)
 		addSamples(r, w, IDWarren, 5)
 	}
-	check(t, PublishProtocols(root, r))
-	checkContains(t, readFile(t, root, referencePage),
+	checkContains(t, r.Table(),
 		"| `mqtt1` | CPU µs per message | 200 ±0% | 80.0 ±0% | 2.5x (2.5–2.5) |",
 		"| `mqtt2` | CPU µs per message | not run | 80.0 ±0% | |",
 		"| `mqttidle` | Connections/s | 200 | 500 | 2.5x |",
 		"AMQP 1.0 takes 1.00 times",
 	)
-	withoutSection := func(root string) string {
-		pages, err := fillSections(readPages(t, root), sections{"protocols": ""})
-		check(t, err)
-		return pages
-	}
-	if withoutSection(root) != withoutSection(repository) {
-		t.Error("the pages changed outside the protocols section")
-	}
 }
 
-func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
-	root, r := copyPages(t), &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 3, Duration: fullScheduleDuration}
+func TestFeatureTableComparesEachFeatureWithItsBaseline(t *testing.T) {
+	r := &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 3}
 	for _, w := range FeatureWorkloads(0) {
-		if err := PublishFeatures(root, r); err == nil || !strings.Contains(err.Error(), w.Name) {
-			t.Errorf("without workload %s: %v", w.Name, err)
-		}
 		sample := Result{
 			Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond,
 			RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second, PeakRSS: 150e6,
@@ -262,8 +257,7 @@ func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
 		}
 		r.Samples = append(r.Samples, slices.Repeat([]Result{sample}, r.wanted(w, IDWarren))...)
 	}
-	check(t, PublishFeatures(root, reload(t, r)))
-	checkContains(t, readFile(t, root, referencePage),
+	checkContains(t, reload(t, r).FeatureTable(),
 		"| Deduplication | CPU µs per message | 20.0 ±0% | 25.0 ±0% | 1.25 ±0% |",
 		"| Fair queue, 100,000 keys | Peak memory of a node, MB | 100 ±0% | 150 ±0% | 1.50 ±0% |",
 		"| Flood under a rate quota | Confirm p99, ms | 4.00 ±0% | 5.00 ±0% | 1.25 ±0% |",
@@ -272,9 +266,6 @@ func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
 		"| Memory growth at rest, MB | | 50.0 | |",
 		"| Maximum lateness, ms | | 1,000 | |",
 	)
-	if r.Duration /= 2; PublishFeatures(root, r) == nil {
-		t.Error("a run with fewer scheduled messages was published")
-	}
 }
 
 func TestAxisTicks(t *testing.T) {

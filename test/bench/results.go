@@ -57,6 +57,11 @@ type Result struct {
 	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // like RSSGrowth, but after the nodes have been idle
 	PeakRSS         int64         `json:"peak_rss,omitempty"`           // highest RSS of any node since the cluster started, in bytes
 	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // longest delay from a scheduled message's due time to its delivery
+
+	ControlP50 time.Duration `json:"control_p50_ns,omitempty"` // for Bulk, the control queue's median confirm latency; P50 is the quiet queue's
+	// The longest gaps after a leader was killed.
+	ConfirmPause  time.Duration `json:"confirm_pause_ns,omitempty"`
+	DeliveryPause time.Duration `json:"delivery_pause_ns,omitempty"`
 }
 
 // megabytes returns the resident memory of all nodes.
@@ -70,11 +75,12 @@ func (r Result) megabytes() float64 {
 
 // The modes of a run.
 const (
-	ModeTable     = "table"
-	ModeCurves    = "curves"
-	ModeProtocols = "protocols"
-	ModeFeatures  = "features"
-	ModeStreams   = "streams"
+	ModeTable       = "table"
+	ModeCurves      = "curves"
+	ModeProtocols   = "protocols"
+	ModeFeatures    = "features"
+	ModeStreams     = "streams"
+	ModeDisruptions = "disruptions"
 )
 
 // Report is everything that one run measured.
@@ -149,6 +155,8 @@ func (r *Report) disturbances() (repeated, disturbed int) {
 	return repeated, disturbed
 }
 
+func (r *Report) fileName() string { return r.Mode + "-" + r.Date.UTC().Format("20060102T150405Z") }
+
 // Save writes the report to dir and returns the file's path. It atomically replaces an earlier copy of the same run.
 func (r *Report) Save(dir string) (string, error) {
 	data, err := json.MarshalIndent(r, "", " ")
@@ -158,7 +166,7 @@ func (r *Report) Save(dir string) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", fmt.Errorf("save the results: %w", err)
 	}
-	path := filepath.Join(dir, r.Mode+"-"+r.Date.UTC().Format("20060102T150405Z")+".json")
+	path := filepath.Join(dir, r.fileName()+".json")
 	if err := os.WriteFile(path+".tmp", append(data, '\n'), 0o644); err != nil {
 		return "", fmt.Errorf("save the results: %w", err)
 	}
@@ -178,7 +186,7 @@ func Load(path string) (*Report, error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, fmt.Errorf("read results from %s: %w", path, err)
 	}
-	if !slices.Contains([]string{ModeTable, ModeCurves, ModeProtocols, ModeFeatures, ModeStreams}, r.Mode) {
+	if !slices.Contains([]string{ModeTable, ModeCurves, ModeProtocols, ModeFeatures, ModeStreams, ModeDisruptions}, r.Mode) {
 		return nil, fmt.Errorf("%s has the unknown mode %q; use a file that make bench saved", path, r.Mode)
 	}
 	return &r, nil

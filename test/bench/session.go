@@ -29,6 +29,7 @@ type session struct {
 	meter   cluster.Meter
 	profile *cloud.Profile // nil except in the Cloud setup
 	stream  filledStream   // the latest one
+	orphans time.Duration  // CPU time of a killed node that the host still counts
 }
 
 func startSession(ctx context.Context, b Broker, setup Setup, profile *cloud.Profile) (*session, error) {
@@ -68,7 +69,10 @@ func (s *session) delayed() (packets, syncs cloud.Tally) {
 	return s.profile.Take()
 }
 
-func (s *session) cpu() (time.Duration, error) { return s.meter.CPU() }
+func (s *session) cpu() (time.Duration, error) {
+	cpu, err := s.meter.CPU()
+	return cpu + s.orphans, err
+}
 
 func (s *session) close() error {
 	if s.Cluster == nil {

@@ -64,6 +64,10 @@ func figuresOf(w Workload) []figure {
 		return []figure{cpuPerPublish, publishRate}
 	case w.Kind == ScaleOut:
 		return []figure{cpuPerPublish}
+	case w.Kind == Bulk:
+		return []figure{quietLatency, controlLatency, quietSlowdown, bulkThroughput}
+	case w.Kind == Failover:
+		return []figure{pauseInConfirms, pauseInDeliveries}
 	case w.Window == 1:
 		return []figure{confirmRate, cpuPerMessage}
 	case w.Rate > 0 && w.Queues > 1:
@@ -76,7 +80,7 @@ func figuresOf(w Workload) []figure {
 	return []figure{cpuPerMessage, throughput}
 }
 
-// workloadTitles describes the workloads of the main run, for readers who have not seen their definitions.
+// workloadTitles describes the published workloads, for readers who have not seen their definitions.
 var workloadTitles = map[string]string{
 	"prefetch-1":             "Consume with a prefetch count of 1",
 	"get-ack":                "Get and acknowledge",
@@ -121,6 +125,12 @@ var workloadTitles = map[string]string{
 	"one-queue-64k":  "1 queue, 64 KiB",
 	"fanout-12-64k":  "Fanout to 12 queues, 64 KiB",
 	scaleOutWorkload: "60 queues, 100 unconfirmed",
+
+	"bulk-256k":    "1 bulk publisher, 256 KiB",
+	"bulk-256k-32": "32 bulk publishers, 256 KiB",
+	"bulk-1000":    "1 bulk publisher, 1,000 B",
+	"bulk-1000-32": "32 bulk publishers, 1,000 B",
+	"failover":     "Leader killed",
 }
 
 // row is one figure of one workload.
@@ -134,8 +144,11 @@ type row struct {
 // measured returns the workloads that have samples, in the order of the tables.
 func (r *Report) measured() []Workload {
 	all := AllWorkloads(0)
-	if r.Mode == ModeProtocols {
+	switch r.Mode {
+	case ModeProtocols:
 		all = ProtocolWorkloads(0)
+	case ModeDisruptions:
+		all = DisruptionWorkloads(0)
 	}
 	return slices.DeleteFunc(all, func(w Workload) bool {
 		return !slices.ContainsFunc(r.Samples, func(s Result) bool { return s.key() == w.key() })

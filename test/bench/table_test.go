@@ -80,7 +80,7 @@ func TestEveryWorkloadHasATitleAndADefinition(t *testing.T) {
 	page := readFile(t, repository, referencePage)
 	definitions := page[strings.Index(page, "\n## Workloads\n"):]
 	titles := maps.Clone(workloadTitles)
-	for _, w := range AllWorkloads(0) {
+	for _, w := range append(AllWorkloads(0), DisruptionWorkloads(0)...) {
 		if workloadTitles[w.Name] == "" || !strings.Contains(definitions, "`"+w.Name+"`") {
 			t.Errorf("workload %s lacks a title, or a definition in %s", w.Name, referencePage)
 		}

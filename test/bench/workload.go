@@ -46,6 +46,8 @@ const (
 	Latency                 // publish one message at a time to a waiting consumer
 	ManyQueues              // publish to many queues, or to one for comparison
 	ScaleOut                // like ManyQueues, on two new Warren clusters of different sizes
+	Bulk                    // time the confirms of quiet queues beside a saturated one
+	Failover                // kill the leader of a queue
 )
 
 const (
@@ -78,7 +80,7 @@ func (w Workload) topology() Topology {
 
 // needsNewCluster reports whether each sample needs a cluster of its own, because it measures memory or leaves state behind.
 func (w Workload) needsNewCluster() bool {
-	return w.Once || w.LeavesQueues || (w.custom != nil && w.Kind != Stream)
+	return w.Once || w.LeavesQueues || w.Kind == Failover || (w.custom != nil && w.Kind != Stream)
 }
 
 // label names the workload in progress messages.

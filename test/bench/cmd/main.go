@@ -20,7 +20,7 @@ import (
 )
 
 const usage = `Usage: test/bench/run [flags]
-       test/bench/run -publish [FILE]
+       test/bench/run -publish [-disruptions] [FILE]
        test/bench/run -compare FILE FILE
 
 Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 18 minutes.
@@ -37,6 +37,7 @@ type options struct {
 	curves, publish          bool
 	protocols, features      bool
 	streams, compare         bool
+	disruptions              bool
 	results                  string
 }
 
@@ -47,7 +48,7 @@ func main() {
 		"\nclassic and rabbitmq are RabbitMQ with classic and quorum queues, nats-sync syncs every message,"+
 		"\nbefore is the build given by -before, and floor is a program that only replicates and syncs, for confirm-each;"+
 		"\none-replica is Warren with one replica per queue, for the group many-queues, and seven-nodes is Warren on 7 nodes, for scale-out"+
-		"\n(default: all; with -curves, rabbitmq, nats-sync and warren; with -protocols or -streams, rabbitmq and warren;"+
+		"\n(default: all; with -curves, rabbitmq, nats-sync and warren; with -protocols, -disruptions or -streams, rabbitmq and warren;"+
 		"\nwith -features, only warren)")
 	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads or groups of workloads to run"+
 		" (default: a selection; in the other modes, all)"+
@@ -57,9 +58,10 @@ func main() {
 		"\nthe group patterns: "+strings.Join(namesInGroup(groupPatterns), ", ")+
 		"\nwith -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
 		"\nwith -features: "+strings.Join(names(bench.FeatureWorkloads(0)), ", ")+
+		"\nwith -disruptions: "+strings.Join(names(bench.DisruptionWorkloads(0)), ", ")+
 		"\nwith -curves: "+strings.Join(bench.Curves(), ", "))
 	flag.StringVar(&o.profiles, "profiles", "", "comma-separated latency profiles: local or cloud; cloud delays the packets and syncs of 3 nodes"+
-		"\n(default: both; with -workloads, local)")
+		"\n(default: both; with -workloads or -disruptions, local)")
 	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3 or 1 (default: both; with -workloads, 3)")
 	flag.StringVar(&o.clients, "clients", "", "comma-separated numbers of clients that run each pattern: 1 or 32"+
 		" (default: both; with -workloads, 1)")
@@ -69,14 +71,15 @@ func main() {
 		"\nunless this flag is set, a run without -workloads takes %d for the headline ratios",
 		bench.DefaultHeadlineRounds))
 	flag.DurationVar(&o.duration, "duration", 0, "duration of each sample; a saturated workload takes twice as long, and idle 5 times"+
-		"\n(default 1s; with -protocols or -features, 2s; with -curves, 1.5s)")
+		"\n(default 1s; with -protocols, -features or -disruptions, 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
-	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog; with -publish, write only these results")
-	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
-	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, job queues, transactions, quotas and scheduling; with -publish, write only their results")
+	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog")
+	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP")
+	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, job queues, transactions, quotas and scheduling")
+	flag.BoolVar(&o.disruptions, "disruptions", false, "measure a quiet queue beside bulk publishers, and the pause after a leader is killed; with -publish, write only these results")
 	flag.BoolVar(&o.streams, "streams", false, "measure publishing and replay over the stream protocol, in all sizes and on 1 and 3 nodes")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time allowed to add the queues, connections or backlog for the next point; a slower broker's curve ends there")
-	flag.BoolVar(&o.publish, "publish", false, "measure nothing, and write the newest saved run or FILE into the documentation")
+	flag.BoolVar(&o.publish, "publish", false, "measure nothing, and write the newest saved main run or FILE into the documentation")
 	flag.BoolVar(&o.compare, "compare", false, "measure nothing, and fail if the headline ratios of two saved runs differ by more than 20%")
 	flag.Usage = func() {
 		fmt.Fprint(flag.CommandLine.Output(), usage)
@@ -107,15 +110,18 @@ func (o options) mode() string {
 		return bench.ModeFeatures
 	case o.streams:
 		return bench.ModeStreams
+	case o.disruptions:
+		return bench.ModeDisruptions
 	}
 	return bench.ModeTable
 }
 
 var defaultDurations = map[string]time.Duration{
-	bench.ModeTable:     bench.DefaultDuration,
-	bench.ModeCurves:    1500 * time.Millisecond,
-	bench.ModeProtocols: 2 * time.Second,
-	bench.ModeFeatures:  2 * time.Second,
+	bench.ModeTable:       bench.DefaultDuration,
+	bench.ModeCurves:      1500 * time.Millisecond,
+	bench.ModeProtocols:   2 * time.Second,
+	bench.ModeFeatures:    2 * time.Second,
+	bench.ModeDisruptions: bench.DisruptionDuration,
 }
 
 func run(ctx context.Context, o options) error {
@@ -137,17 +143,19 @@ func run(ctx context.Context, o options) error {
 }
 
 func (o options) validate() (err error) {
+	modes := []bool{o.curves, o.protocols, o.features, o.streams, o.disruptions}
+	modes = slices.DeleteFunc(modes, func(set bool) bool { return !set })
 	flag.Visit(func(f *flag.Flag) {
 		switch {
 		case o.compare && f.Name != "compare":
 			err = fmt.Errorf("-compare measures nothing; remove -%s", f.Name)
-		case o.publish && !slices.Contains([]string{"publish", "results", "curves", "protocols", "features", "streams"}, f.Name):
+		case o.publish && !slices.Contains([]string{"publish", "results", "curves", "protocols", "features", "streams", "disruptions"}, f.Name):
 			err = fmt.Errorf("-publish measures nothing; remove -%s", f.Name)
 		case o.features && (f.Name == "brokers" || f.Name == "before"):
 			err = fmt.Errorf("-features measures one build of Warren; remove -%s", f.Name)
 		case o.curves && f.Name == "rounds":
 			err = errors.New("-curves measures each point once; remove -rounds")
-		case o.streams && f.Name == "nodes":
+		case o.streams && f.Name == "nodes", o.disruptions && f.Name == "profiles":
 		case o.streams && f.Name == "duration":
 			err = errors.New("-streams uses a fixed number of messages; remove -duration")
 		case o.mode() != bench.ModeTable && slices.Contains([]string{"profiles", "nodes", "clients"}, f.Name):
@@ -161,8 +169,8 @@ func (o options) validate() (err error) {
 		return fmt.Errorf("unexpected argument %q; see -help", flag.Arg(0))
 	case flag.NArg() > 1 && o.publish:
 		return errors.New("-publish writes one run; give at most one file")
-	case o.curves && o.protocols, o.features && (o.curves || o.protocols), o.streams && (o.curves || o.protocols || o.features):
-		return errors.New("-curves, -protocols, -features and -streams are separate runs; use only one of them")
+	case len(modes) > 1:
+		return errors.New("-curves, -protocols, -features, -streams and -disruptions are separate runs; use only one of them")
 	case o.rounds < 1:
 		return fmt.Errorf("-rounds is %d; use 1 or more", o.rounds)
 	case o.duration < 100*time.Millisecond && !o.streams:
@@ -182,6 +190,8 @@ func runTable(ctx context.Context, o options) error {
 		table = (*bench.Report).FeatureTable
 	case o.streams:
 		table = (*bench.Report).StreamTables
+	case o.disruptions:
+		table = (*bench.Report).DisruptionTable
 	}
 	workloads, err := selectWorkloads(o)
 	if err != nil {
@@ -231,7 +241,12 @@ func runCurves(ctx context.Context, o options) error {
 	for _, name := range names {
 		fmt.Printf("\nThe last points of the %s curve:\n\n%s", name, report.CurveTable(name))
 	}
-	return errors.Join(err, save(report, o.results))
+	err = errors.Join(err, save(report, o.results))
+	plots, plotErr := report.SavePlots(o.results)
+	for _, path := range plots {
+		fmt.Printf("Saved the plot %s.\n", path)
+	}
+	return errors.Join(err, plotErr)
 }
 
 // newReport prepares the given brokers and identifies the machine.

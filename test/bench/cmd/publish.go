@@ -9,16 +9,14 @@ import (
 )
 
 var publishers = map[string]func(root string, r *bench.Report) error{
-	bench.ModeTable:     bench.Publish,
-	bench.ModeCurves:    bench.PublishCurves,
-	bench.ModeProtocols: bench.PublishProtocols,
-	bench.ModeFeatures:  bench.PublishFeatures,
+	bench.ModeTable:       bench.Publish,
+	bench.ModeDisruptions: bench.PublishDisruptions,
 }
 
 // publish writes one saved run to the documentation. An empty path selects the mode's newest run in dir.
 func publish(dir, path, mode string) (err error) {
 	if publishers[mode] == nil {
-		return fmt.Errorf("a %s run cannot be published; the main run includes these workloads", mode)
+		return fmt.Errorf("the documentation has no section for a %[1]s run; remove -publish to measure it, or remove -%[1]s to publish the main run", mode)
 	}
 	if path == "" {
 		if path, err = newestRun(dir, mode); err != nil {
@@ -32,7 +30,7 @@ func publish(dir, path, mode string) (err error) {
 		return err
 	}
 	if r.Mode != mode {
-		return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -curves, -protocols or -features", path, r.Mode, mode)
+		return fmt.Errorf("%s is a %s run; give a %s run. Only the main run and, with -disruptions, a disruptions run can be published", path, r.Mode, mode)
 	}
 	if err := publishers[mode](".", r); err != nil {
 		return fmt.Errorf("%s: %w", path, err)

@@ -38,6 +38,8 @@ func candidates(o options) []bench.Workload {
 		return bench.ProtocolWorkloads(o.duration)
 	case o.features:
 		return bench.FeatureWorkloads(o.duration)
+	case o.disruptions:
+		return bench.DisruptionWorkloads(o.duration)
 	case o.streams:
 		return inGroup(groupStreams)
 	case o.workloads == "":
@@ -52,6 +54,9 @@ func selectWorkloads(o options) ([]bench.Workload, error) {
 	if o.mode() == bench.ModeTable && o.workloads != "" {
 		known = append(known, groupSteady, groupPatterns, groupStreams, groupManyQueues)
 		o.profiles, o.nodes, o.clients = cmp.Or(o.profiles, bench.Local.Profile()), cmp.Or(o.nodes, threeNodes), cmp.Or(o.clients, "1")
+	}
+	if o.disruptions {
+		o.profiles = cmp.Or(o.profiles, bench.Local.Profile())
 	}
 	var counts []string
 	for _, n := range bench.ClientCounts() {
@@ -78,7 +83,7 @@ func selectBrokers(o options) ([]string, error) {
 	known := slices.DeleteFunc(bench.BrokerIDs(), func(id string) bool {
 		return o.curves && (id == bench.IDClassic || id == bench.IDFloor || bench.IsWarrenVariant(id))
 	})
-	if o.protocols || o.streams {
+	if o.protocols || o.streams || o.disruptions {
 		known = []string{bench.IDRabbitMQ, bench.IDBefore, bench.IDWarren}
 	}
 	ids, err := selection("-brokers", o.brokers, known)
