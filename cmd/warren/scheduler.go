@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"runtime/metrics"
 	"sync"
 	"syscall"
 	"time"
@@ -24,6 +25,7 @@ const (
 	calmLoad      = 0.6                    // GOMAXPROCS is halved only if the resulting demand per CPU is at most this value
 	calmIntervals = 3                      // consecutive low-demand intervals required to halve GOMAXPROCS
 	trialAfter    = 10                     // consecutive intervals of low CPU time after which GOMAXPROCS is halved on trial
+	largeHeap     = 48 << 20               // bytes to scan, from which a garbage collection takes tens of milliseconds
 )
 
 // parallelism decides how many CPUs the process uses.
@@ -33,10 +35,9 @@ type parallelism struct {
 	light       int // consecutive intervals in which they would have been enough for the CPU time alone
 }
 
-// observe adjusts p.cpus to the last interval's demand, in CPUs. If the process read from disk, observe adds one CPU to the demand. Disk
-// reads use no CPU time, but on a single CPU they would delay all other goroutines.
-func (p *parallelism) observe(demand float64, diskReads bool) {
-	if diskReads {
+// observe adjusts p.cpus to the last interval's demand, in CPUs. If spare is set, observe adds one CPU to the demand.
+func (p *parallelism) observe(demand float64, spare bool) {
+	if spare {
 		demand++
 	}
 	half := (p.cpus + 1) / 2
@@ -55,11 +56,11 @@ func (p *parallelism) observe(demand float64, diskReads bool) {
 //
 // More CPUs mean more thread wakeups, and on a shared machine each wakeup waits for a core. Those waits count as demand, so after one busy
 // interval they could keep p.cpus raised for good. If the process does need the CPUs, observe restores them after the next interval.
-func (p *parallelism) tryFewer(used float64, diskReads bool) {
+func (p *parallelism) tryFewer(used float64, spare bool) {
 	half := (p.cpus + 1) / 2
 	p.light++
 	switch {
-	case half == p.cpus || diskReads || used > calmLoad*float64(half):
+	case half == p.cpus || spare || used > calmLoad*float64(half):
 		p.light = 0
 	case p.light == trialAfter:
 		p.cpus, p.calm, p.light = half, 0, 0
@@ -97,9 +98,11 @@ func adaptParallelism(ctx context.Context) error {
 		usedBefore, before, cpusBefore := used, at, p.cpus
 		used, err = readUsage()
 		at = time.Now()
-		cpu, interval, diskReads := used.cpu-usedBefore.cpu, at.Sub(before), used.blocksRead > usedBefore.blocksRead
-		p.observe(meter.demand(cpu, interval), diskReads)
-		p.tryFewer(cpu.Seconds()/interval.Seconds(), diskReads)
+		cpu, interval := used.cpu-usedBefore.cpu, at.Sub(before)
+		load := cpu.Seconds() / interval.Seconds()
+		spare := needsSpareCPU(load, used.blocksRead > usedBefore.blocksRead, scannedBytes)
+		p.observe(meter.demand(cpu, interval), spare)
+		p.tryFewer(load, spare)
 		switch {
 		case p.cpus == cpusBefore:
 		case p.cpus < p.limit:
@@ -109,6 +112,19 @@ func adaptParallelism(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// needsSpareCPU reports whether a single CPU would make messages wait, however low the load is. A disk read blocks the CPU. So does a garbage
+// collection, during which Go polls the network only every 10 ms. With a large heap, that delays confirms by hundreds of milliseconds.
+func needsSpareCPU(load float64, diskReads bool, scanned func() uint64) bool {
+	return diskReads || (load >= idleLoad && scanned() >= largeHeap)
+}
+
+// scannedBytes returns the size of the objects and stacks that a garbage collection must scan. Message bodies are not among them.
+func scannedBytes() uint64 {
+	sample := []metrics.Sample{{Name: "/gc/scan/total:bytes"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }
 
 // usage is this process's resource use since it started.

@@ -102,3 +102,23 @@ func TestWaitTimeOfAMostlyIdleThreadIsNotLoad(t *testing.T) {
 		t.Errorf("the run queue time is %d, want 15", got)
 	}
 }
+
+func TestOnlyAnActiveNodeWithALargeHeapKeepsASpareCPU(t *testing.T) {
+	for name, c := range map[string]struct {
+		load            float64
+		scanned         uint64
+		diskReads, want bool
+	}{
+		"a large heap":   {load: 0.1, scanned: largeHeap, want: true},
+		"an idle node":   {load: 0.01, scanned: largeHeap},
+		"a smaller heap": {load: 0.5, scanned: largeHeap - 1},
+		"disk reads":     {diskReads: true, want: true},
+	} {
+		if got := needsSpareCPU(c.load, c.diskReads, func() uint64 { return c.scanned }); got != c.want {
+			t.Errorf("%s: needsSpareCPU = %v", name, got)
+		}
+	}
+	if scannedBytes() == 0 {
+		t.Error("the runtime reports nothing to scan")
+	}
+}
