@@ -55,11 +55,7 @@ func redact(key string, v any) any {
 	}
 	switch v := v.(type) {
 	case map[string]any:
-		table := make(map[string]any, len(v))
-		for key, item := range v {
-			table[key] = redact(key, item)
-		}
-		return table
+		return map[string]any(Table(v))
 	case []any:
 		return xslices.Map(v, func(item any) any { return redact(key, item) })
 	case string:

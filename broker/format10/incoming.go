@@ -98,12 +98,9 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 	} else {
 		b = b[:2]
 	}
-	var h wire10.Header
-	if header != nil {
-		h, err = wire10.ParseHeader(header)
-		if err != nil {
-			return err
-		}
+	h, err := wire10.ParseHeader(header)
+	if err != nil {
+		return err
 	}
 	if h.Durable { // as in RabbitMQ, a non-durable message has no delivery mode
 		flags, b = flags|wire.HasDeliveryMode, append(b, persistent)
@@ -198,10 +195,7 @@ func (in *Incoming) ReadStreamEntry(encoded []byte, m *queue.Message) {
 		body = encoded
 		s = stored{form: payload, dataPrefix: wire10.AppendBinaryHeader(wire10.AppendDescriptor(in.dataPrefix[:0], wire10.CodeData), len(body))}
 	}
-	var fields wire10.Properties
-	if len(s.properties) > 0 {
-		fields = s.fields()
-	}
+	fields := s.fields()
 	if in.writeProperties(sections.Header, s.annotations, &fields) != nil {
 		// An invalid x-cc or an overlong user ID cannot be a 0-9-1 property. Without them the call cannot fail, because the header was scanned.
 		fields.UserID = nil

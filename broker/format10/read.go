@@ -28,14 +28,7 @@ func SectionsOf(m *queue.Message, scratch *[]byte) Sections {
 		b = appendApplicationProperties(b, &p)
 		*scratch, s.annotations, s.properties, s.applicationProperties = b, b[:first], b[first:second], b[second:]
 	}
-	return Sections{s.annotations, sectionValue(s.properties), sectionValue(s.applicationProperties)}
-}
-
-func sectionValue(section []byte) []byte {
-	if len(section) == 0 {
-		return nil
-	}
-	return wire10.SectionValue(section)
+	return Sections{s.annotations, wire10.SectionValue(s.properties), wire10.SectionValue(s.applicationProperties)}
 }
 
 // AppendGroupID appends the group-id of a 1.0 message.
@@ -70,7 +63,7 @@ func Lookup(e queue.Extensions, name string) (value any, ok bool) {
 	}
 	raw, ok := s.annotations.Lookup(name)
 	if !ok {
-		if raw, ok = wire10.Raw(sectionValue(s.applicationProperties)).Lookup(name); !ok {
+		if raw, ok = wire10.SectionValue(s.applicationProperties).Lookup(name); !ok {
 			return nil, false
 		}
 	}

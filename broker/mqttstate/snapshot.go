@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/varint"
 )
 
 // snapshot is the state without its indexes. All lists are sorted.
@@ -71,10 +70,8 @@ func Restore(buf []byte) (*State, error) {
 	if len(buf) == 0 {
 		return s, nil
 	}
-	var snap snapshot
-	c := coder{in: varint.NewReader(buf), decoding: true}
-	c.snapshot(&snap)
-	if err := c.finish(); err != nil {
+	snap, err := decode(buf, (*coder).snapshot)
+	if err != nil {
 		return nil, err
 	}
 	s.serial, s.willProducer = snap.serial, snap.willProducer

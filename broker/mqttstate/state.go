@@ -100,9 +100,7 @@ func (s *State) DeleteVHost(name string) []Eviction {
 	s.revision++
 	c := change{State: s}
 	for _, session := range slices.Collect(s.Sessions(Key{VHost: name})) {
-		c.evict(session, Removed)
-		c.dropWill(session)
-		c.end(session)
+		c.discard(session.Key)
 	}
 	for _, w := range slices.Collect(s.PendingWills(0)) {
 		if w.VHost == name {

@@ -31,10 +31,7 @@ func (t *targetSet) at(i int) target {
 }
 
 // local implements x-local-random. It picks at random among the bound queues led by this node.
-type local struct{ targetSet }
-
-func (l *local) add(_ *topology.Binding, to target)    { l.targetSet.add(to) }
-func (l *local) remove(_ *topology.Binding, to target) { l.targetSet.remove(to) }
+type local struct{ random }
 
 func (l *local) match(w *walk) {
 	w.on |= onChance // not cacheable, because leaders move

@@ -70,9 +70,6 @@ func (d *decoder) longlong() uint64 {
 // shortstr reads a short string, which must be valid UTF-8, as in RabbitMQ.
 func (d *decoder) shortstr() string {
 	b := d.take(int(d.octet()))
-	if len(b) == 0 {
-		return ""
-	}
 	if !utf8.Valid(b) {
 		d.fail(errUTF8)
 		return ""
@@ -81,13 +78,7 @@ func (d *decoder) shortstr() string {
 }
 
 // messageKey reads a message's routing key without UTF-8 validation. RabbitMQ validates every short string except this key.
-func (d *decoder) messageKey() string {
-	b := d.take(int(d.octet()))
-	if len(b) == 0 {
-		return ""
-	}
-	return d.interner.String(b)
-}
+func (d *decoder) messageKey() string { return d.interner.String(d.take(int(d.octet()))) }
 
 func (d *decoder) longOctets() []byte {
 	n := d.long()

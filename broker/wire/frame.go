@@ -32,10 +32,8 @@ type Frame struct {
 
 // AppendFrame appends a whole frame.
 func AppendFrame(dst []byte, frameType uint8, channel uint16, payload []byte) []byte {
-	dst = append(dst, frameType, byte(channel>>8), byte(channel))
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(payload)))
-	dst = append(dst, payload...)
-	return append(dst, frameEnd)
+	start := len(dst)
+	return endFrame(append(beginFrame(dst, frameType, channel), payload...), start)
 }
 
 // AppendHeartbeat appends a heartbeat frame.

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"slices"
 )
 
@@ -43,19 +44,10 @@ func SplitProperties(raw []byte) (PropertyPieces, error) {
 	p.before = take(texts(HasContentType, HasContentEncoding))
 	if p.flags&HasHeaders != 0 {
 		p.hadHeaders = true
-		table := take(4 + int(binary.BigEndian.Uint32(rest)))
-		if p.Headers, err = splitEntries(table[4:]); err != nil {
-			return PropertyPieces{}, err
-		}
-	}
-	octets := 0
-	for _, f := range [...]PropertyFlags{HasDeliveryMode, HasPriority} {
-		if p.flags&f != 0 {
-			octets++
-		}
+		p.Headers = splitEntries(take(len(view.Headers)))
 	}
 	between := rest
-	take(octets)
+	take(bits.OnesCount16(uint16(p.flags & (HasDeliveryMode | HasPriority)))) // one octet each
 	take(texts(HasCorrelationID))
 	p.between = between[:len(between)-len(rest)]
 	if p.flags&HasReplyTo != 0 {

@@ -66,25 +66,10 @@ func (s *scan) checkCost(size, slack int) error {
 
 // LookupTable decodes the value of one key in a validated, length-prefixed table, such as PropertyView.Headers.
 func LookupTable(b []byte, key string) (any, bool) {
-	b, err := longContent(b)
-	if err != nil {
-		return nil, false
-	}
-	whole := len(b)
-	for len(b) > 0 {
-		size := 1 + int(b[0])
-		if size >= len(b) {
-			return nil, false
+	for name, value := range Entries(b) {
+		if string(name) == key {
+			return parseValue(value, int(binary.BigEndian.Uint32(b)))
 		}
-		var s scan
-		valueSize, err := s.value(b[size:], 1)
-		if err != nil {
-			return nil, false
-		}
-		if string(b[1:size]) == key {
-			return parseValue(b[size:size+valueSize], whole)
-		}
-		b = b[size+valueSize:]
 	}
 	return nil, false
 }

@@ -25,23 +25,15 @@ func SplitTable(b []byte) ([]Entry, error) {
 	if err := check.table(content, 1); err != nil {
 		return nil, err
 	}
-	return splitEntries(content)
+	return splitEntries(b), nil
 }
 
-// splitEntries splits the content of a validated table into entries.
-func splitEntries(content []byte) ([]Entry, error) {
-	var check scan
-	var entries []Entry
-	for len(content) > 0 {
-		key := 1 + int(content[0])
-		size, err := check.value(content[key:], 1)
-		if err != nil {
-			return nil, err
-		}
-		entries = append(entries, Entry{Key: string(content[1:key]), Value: content[key : key+size]})
-		content = content[key+size:]
+// splitEntries splits a validated, length-prefixed table into entries.
+func splitEntries(table []byte) (entries []Entry) {
+	for key, value := range Entries(table) {
+		entries = append(entries, Entry{Key: string(key), Value: value})
 	}
-	return entries, nil
+	return entries
 }
 
 // JoinTable appends the entries, in order, as a length-prefixed table. It fails on too many entries or a key over 255 bytes.
@@ -103,8 +95,7 @@ func JoinArray(dst []byte, values [][]byte) []byte {
 
 // AppendLongstr appends a long string as a value of a table or array.
 func AppendLongstr(dst []byte, s string) []byte {
-	dst = append(dst, 'S')
-	return append(binary.BigEndian.AppendUint32(dst, uint32(len(s))), s...)
+	return appendLongstr(append(dst, 'S'), s)
 }
 
 // Longstr decodes a table or array value that is a long string. It returns false for any other type.

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 // sourcePlan describes the queue and the consumer options that the source in a client's attach frame resolves to.
@@ -81,13 +82,10 @@ func (p *sourcePlan) applyProperties() error {
 			return linkErrorf(wire10.InvalidField, "link property '%s' must be an integer", property.key)
 		}
 	}
-	switch action, _ := p.link.attach.Properties.Get(propertyTimeoutAction); action := action.(type) {
-	case nil:
-	case string:
-		p.options.Arguments[policy.TimeoutActionArgument] = action
-	case wire10.Symbol:
-		p.options.Arguments[policy.TimeoutActionArgument] = string(action)
-	default:
+	action, _ := p.link.attach.Properties.Get(propertyTimeoutAction)
+	if text, ok := typed.StringOrSymbol(action); ok {
+		p.options.Arguments[policy.TimeoutActionArgument] = text
+	} else if action != nil {
 		return linkErrorf(wire10.InvalidField, "link property '%s' must be the string cancel or close", propertyTimeoutAction)
 	}
 	return nil

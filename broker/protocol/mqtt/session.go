@@ -245,12 +245,7 @@ func (c *conn) closeSession(ctx context.Context) error {
 	done := make(chan error, 1)
 	c.server.cluster.Store.Submit(mqttstate.Close{Key: c.key, Generation: s.generation, DropWill: drop, Expiry: s.finalExpiry},
 		func(_ mqttstate.Result, err error) { done <- err })
-	select {
-	case err := <-done:
-		return unlessFenced(err)
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return unlessFenced(awaitAll(ctx, done, 1))
 }
 
 // unlessFenced returns nil for ErrFenced, and err otherwise. ErrFenced means that this connection no longer owns the session, so it is not

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
@@ -286,11 +287,7 @@ func (s *source) settle(seq uint64, outcome leader.Outcome) {
 		s.flushSettlements()
 		s.outcome = outcome
 	}
-	if n := len(s.settled); n > 0 && s.settled[n-1].Last+1 == seq {
-		s.settled[n-1].Last = seq
-	} else {
-		s.settled = append(s.settled, queue.Range{First: seq, Last: seq})
-	}
+	s.settled = unacked.AppendSeq(s.settled, seq)
 }
 
 func (s *source) flushSettlements() {
