@@ -136,11 +136,8 @@ const jmsDefaultPriority = 4
 // annotation is repeated, the first value wins.
 func appendBrokerHeaders(b []byte, annotations wire10.Raw) (_ []byte, err error) {
 	var hasCC, hasNode, hasTime bool
-	for it := annotations.Map(); ; {
-		key, value, ok := it.Next()
-		if !ok {
-			return b, nil
-		}
+	entries := annotations.Map()
+	for key, value, ok := entries.Next(); ok; key, value, ok = entries.Next() {
 		switch name, _ := key.Text(); {
 		case string(name) == annotationCC && !hasCC:
 			if b, err = appendCC(b, value); err != nil {
@@ -155,6 +152,7 @@ func appendBrokerHeaders(b []byte, annotations wire10.Raw) (_ []byte, err error)
 			b, hasTime = appendLong(appendShortString(b, headerReceivedTime), int64(t)), true
 		}
 	}
+	return b, nil
 }
 
 func appendCC(b []byte, value wire10.Raw) ([]byte, error) {

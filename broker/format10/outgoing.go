@@ -99,22 +99,16 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 	if kind := p.get(wire.HasType); kind != nil {
 		dst, seen = appendText(wire10.AppendSymbol(dst, annotationType), string(kind)), append(seen, typeName)
 	}
-	for it := modifications(m.Extensions).Map(); ; {
-		key, value, ok := it.Next()
-		if !ok {
-			break
-		}
+	modified := modifications(m.Extensions).Map()
+	for key, value, ok := modified.Next(); ok; key, value, ok = modified.Next() {
 		if name, _ := key.Text(); !seen.has(name) {
 			dst, seen = append(append(dst, key...), value...), append(seen, name)
 		}
 	}
 	dst, seen = appendHeaderAnnotations(dst, p.get(wire.HasHeaders), m.Died, seen)
 	pairs := len(seen)
-	for it := published.Map(); ; {
-		key, value, ok := it.Next()
-		if !ok {
-			break
-		}
+	entries := published.Map()
+	for key, value, ok := entries.Next(); ok; key, value, ok = entries.Next() {
 		// Never copy the publisher's x-cc. It is rebuilt from the CC header, so it must stay absent if dead-lettering removed that header.
 		if name, isText := key.Text(); !isText || (!seen.has(name) && string(name) != annotationCC) {
 			dst, pairs = append(append(dst, key...), value...), pairs+1

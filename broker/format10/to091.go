@@ -87,11 +87,8 @@ func (s *stored) properties091(own []byte, modified wire10.Raw, maxBytes int) []
 	t.add([]byte("x-message-id"), messageID)
 	t.add([]byte("x-correlation-id"), correlationID)
 	t.addAnnotations(s.annotations)
-	for it := wire10.SectionValue(s.applicationProperties).Map(); ; {
-		key, value, ok := it.Next()
-		if !ok {
-			break
-		}
+	entries := wire10.SectionValue(s.applicationProperties).Map()
+	for key, value, ok := entries.Next(); ok; key, value, ok = entries.Next() {
 		if name, ok := key.Text(); ok {
 			t.convert(name, value)
 		}
@@ -205,11 +202,8 @@ func (t *headerTable) convert(name []byte, value wire10.Raw) {
 
 // addAnnotations adds the annotations that are headers in 0-9-1.
 func (t *headerTable) addAnnotations(annotations wire10.Raw) {
-	for it := annotations.Map(); ; {
-		key, value, ok := it.Next()
-		if !ok {
-			return
-		}
+	entries := annotations.Map()
+	for key, value, ok := entries.Next(); ok; key, value, ok = entries.Next() {
 		switch name, _ := key.Text(); string(name) {
 		case annotationExchange, annotationRoutingKey, headerDeaths:
 		case annotationCC, annotationReceivedTime: // already stored as headers in Message.Properties

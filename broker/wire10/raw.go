@@ -275,15 +275,13 @@ func (r Raw) items(t Type) Iter {
 
 // Lookup returns the first value for key in the map r. It matches both symbol keys and string keys.
 func (r Raw) Lookup(key string) (Raw, bool) {
-	for entries := r.Map(); ; {
-		k, v, ok := entries.Next()
-		if !ok {
-			return nil, false
-		}
+	entries := r.Map()
+	for k, v, ok := entries.Next(); ok; k, v, ok = entries.Next() {
 		if text, ok := k.Text(); ok && string(text) == key {
 			return v, true
 		}
 	}
+	return nil, false
 }
 
 // Iter iterates over a list in place. It stops early at malformed bytes. Values returned by Split or ScanMessage are always

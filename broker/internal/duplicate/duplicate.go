@@ -52,11 +52,8 @@ func annotate(encoded []byte) []byte {
 	start := len(s.Header) + len(s.DeliveryAnnotations)
 	out, mark := wire10.BeginMap(wire10.AppendDescriptor(slices.Clone(encoded[:start]), wire10.CodeMessageAnnotations))
 	out, pairs := wire10.AppendBool(wire10.AppendSymbol(out, Header), true), 1
-	for it := old.Map(); ; {
-		key, value, ok := it.Next()
-		if !ok {
-			break
-		}
+	entries := old.Map()
+	for key, value, ok := entries.Next(); ok; key, value, ok = entries.Next() {
 		if name, _ := key.Text(); string(name) != Header {
 			out, pairs = append(append(out, key...), value...), pairs+1
 		}
