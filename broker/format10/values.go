@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -96,12 +97,7 @@ func timestampOf(seconds []byte) wire10.Timestamp {
 }
 
 func isASCII(b []byte) bool {
-	for _, c := range b {
-		if c >= utf8.RuneSelf {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(b, func(c byte) bool { return c >= utf8.RuneSelf })
 }
 
 // appendValue091 converts a decoded 1.0 value to a 0-9-1 field value. It returns false if 0-9-1 cannot express the value. The caller must

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // handshakeLimiter limits the number of pending logins, each of which holds a slot. Further clients wait in the kernel's accept queue
@@ -145,10 +147,7 @@ func (s *slot) release() {
 	l.mu.Lock()
 	if s.counted {
 		s.counted = false
-		l.pending[s.address]--
-		if l.pending[s.address] == 0 {
-			delete(l.pending, s.address)
-		}
+		xmaps.Add(&l.pending, s.address, -1)
 	}
 	l.mu.Unlock()
 	s.free()

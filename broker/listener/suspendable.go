@@ -41,9 +41,7 @@ func Listen(addrs string, listen func(addr string) (net.Listener, error)) (*Susp
 	}
 	s := Placeholder(open[0].Addr())
 	s.listen, s.open = listen, open
-	for _, ln := range open {
-		s.addrs = append(s.addrs, ln.Addr())
-	}
+	s.addrs = xslices.Map(open, net.Listener.Addr)
 	return s, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // recoveryJump is added to a counter after a forced recovery. No counter advances that far in normal operation.
@@ -74,9 +75,7 @@ func (s *State) UsedGroups(yield func(uint64) bool) {
 
 func (s *State) countFlows(session *Session, change int) {
 	if group := session.Flows.Group; group != 0 {
-		if s.flowGroups[group] += change; s.flowGroups[group] == 0 {
-			delete(s.flowGroups, group)
-		}
+		xmaps.Add(&s.flowGroups, group, change)
 	}
 }
 

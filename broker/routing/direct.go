@@ -1,18 +1,14 @@
 package routing
 
-import "github.com/warrenmq/warren/broker/topology"
+import (
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
+)
 
 // direct routes by exact routing key.
 type direct map[string]*targets
 
-func (d direct) add(b *topology.Binding, to target) {
-	t := d[b.RoutingKey]
-	if t == nil {
-		t = &targets{}
-		d[b.RoutingKey] = t
-	}
-	t.add(to)
-}
+func (d direct) add(b *topology.Binding, to target) { xmaps.GetOrNew(&d, b.RoutingKey).add(to) }
 
 func (d direct) remove(b *topology.Binding, to target) {
 	t := d[b.RoutingKey]

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // target is the destination of a binding. It is a queue if the exchange field is nil.
@@ -64,19 +65,14 @@ func (t *targetSet) add(to target) {
 		t.exchanges = append(t.exchanges, to.exchange)
 	}
 	if found {
-		if t.more == nil {
-			t.more = make(map[target]int)
-		}
-		t.more[to]++
+		xmaps.Add(&t.more, to, 1)
 	}
 }
 
 func (t *targetSet) remove(to target) {
-	switch n := t.more[to]; {
-	case n > 1:
-		t.more[to] = n - 1
-	case n == 1:
-		delete(t.more, to)
+	switch {
+	case t.more[to] > 0:
+		xmaps.Add(&t.more, to, -1)
 	case to.exchange != nil:
 		t.exchanges = without(t.exchanges, to.exchange)
 	default:

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // topic routes by patterns of dot-separated words, where * matches one word and # matches any number.
@@ -255,10 +256,8 @@ func (b *branches) set(word string, child *node) {
 		b.hash = child
 	case child == nil:
 		delete(b.words, word)
-	case b.words == nil:
-		b.words = map[string]*node{word: child}
 	default:
-		b.words[word] = child
+		xmaps.Put(&b.words, word, child)
 	}
 }
 

@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -113,10 +114,8 @@ func erlangText(b []byte) string {
 	if len(b) == 0 {
 		return "<<>>"
 	}
-	for _, c := range b {
-		if c < ' ' || c > '~' {
-			return erlangOctets(b)
-		}
+	if slices.ContainsFunc(b, func(c byte) bool { return c < ' ' || c > '~' }) {
+		return erlangOctets(b)
 	}
 	return "<<" + strconv.Quote(string(b)) + ">>"
 }

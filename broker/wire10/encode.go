@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 var be = binary.BigEndian
@@ -234,11 +236,7 @@ func appendMap(dst []byte, m Map) []byte {
 }
 
 func appendSymbols(dst []byte, symbols []Symbol) []byte {
-	a := Array{Type: TypeSymbol, Items: make([]any, len(symbols))}
-	for i, s := range symbols {
-		a.Items[i] = s
-	}
-	return appendArray(dst, a)
+	return appendArray(dst, Array{Type: TypeSymbol, Items: xslices.Map(symbols, func(s Symbol) any { return s })})
 }
 
 func appendArray(dst []byte, a Array) []byte {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/workerstate"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // maxBatch limits the commands per log entry. With maximum-size checkpoints, a full entry is about 0.5 MiB.
@@ -73,10 +74,7 @@ func (b *batcher) take() (next []submission) {
 }
 
 func (b *batcher) send(ctx context.Context, next []submission) {
-	batch := make([]workerstate.Command, len(next))
-	for i := range next {
-		batch[i] = next[i].command
-	}
+	batch := xslices.Map(next, func(s submission) workerstate.Command { return s.command })
 	accepted, err := b.store.Apply(ctx, batch)
 	for i, s := range next {
 		if err == nil && !accepted[i] {

@@ -1,7 +1,6 @@
 package workerstate
 
 import (
-	"encoding/binary"
 	"errors"
 
 	"github.com/warrenmq/warren/internal/varint"
@@ -89,24 +88,13 @@ func Restore(snapshot []byte) (*State, error) {
 
 type writer []byte
 
-func (w *writer) uint(values ...uint64) {
-	for _, n := range values {
-		*w = binary.AppendUvarint(*w, n)
-	}
-}
+func (w *writer) uint(values ...uint64) { *w = varint.AppendUvarints(*w, values...) }
 
-func (w *writer) bool(b bool) {
-	if b {
-		w.uint(1)
-	} else {
-		w.uint(0)
-	}
-}
+func (w *writer) bool(b bool) { *w = varint.AppendBool(*w, b) }
 
 func (w *writer) string(values ...string) {
 	for _, s := range values {
-		w.uint(uint64(len(s)))
-		*w = append(*w, s...)
+		*w = varint.AppendString(*w, s)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Entry is one value that is written for a queue, whether or not it has an effect.
@@ -105,10 +106,7 @@ func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 
 // noteSkipped records the value that a skipped policy has for the same key, and why the policy is skipped.
 func (e *Entry) noteSkipped(skipped Entry) {
-	if e.Overruled == nil {
-		e.Overruled = make(map[setting.Source]any)
-	}
-	e.Overruled["skipped "+skipped.Source] = skipped.Value
+	xmaps.Put(&e.Overruled, "skipped "+skipped.Source, skipped.Value)
 	e.Warnings = append(e.Warnings, skipped.Ignored)
 }
 

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Window is the time after its latest refusal for which an Entry stays in the record.
@@ -152,10 +154,7 @@ func (r *Record) drop(matches func(Key, *series) bool) {
 			continue
 		}
 		delete(r.recent, k)
-		cause := k.cause()
-		if r.causes[cause]--; r.causes[cause] == 0 {
-			delete(r.causes, cause)
-		}
+		xmaps.Add(&r.causes, k.cause(), -1)
 	}
 }
 

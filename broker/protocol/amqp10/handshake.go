@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -96,11 +97,8 @@ func await[P wire10.Performative](ctx context.Context, c *conn, frameType uint8,
 func (c *conn) login(ctx context.Context) error {
 	info := &c.client.Info
 	attempt := auth.Attempt{Protocol: protocolLabel, Peer: info.Peer, TLS: info.TLS}
-	var offer wire10.SASLMechanisms
-	for _, name := range c.limits.Authenticator.Offer(attempt) {
-		offer.Mechanisms = append(offer.Mechanisms, wire10.Symbol(name))
-	}
-	if err := c.writeFrame(&offer); err != nil {
+	offer := xslices.Map(c.limits.Authenticator.Offer(attempt), func(name string) wire10.Symbol { return wire10.Symbol(name) })
+	if err := c.writeFrame(&wire10.SASLMechanisms{Mechanisms: offer}); err != nil {
 		return err
 	}
 	init, err := await[*wire10.SASLInit](ctx, c, wire10.FrameSASL, "sasl-init")

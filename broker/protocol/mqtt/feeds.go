@@ -231,12 +231,9 @@ func (s *feedBindings) len() int { return len(s.byKey) }
 func (s *feedBindings) has(b *feedBinding) bool { return s.byKey[b.RoutingKey] == b }
 
 func (s *feedBindings) add(b *feedBinding) {
-	if s.byKey == nil {
-		s.byKey, s.covered = make(map[string]*feedBinding), make(map[string]int)
-	}
-	s.byKey[b.RoutingKey] = b
+	xmaps.Put(&s.byKey, b.RoutingKey, b)
 	for _, wider := range widerKeys(b.RoutingKey) {
-		s.covered[wider.key]++
+		xmaps.Add(&s.covered, wider.key, 1)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // A retained message reaches a subscriber in two ways: live through a queue, and from the store in a page. Two rules keep an old value from
@@ -80,10 +81,7 @@ func (r *replay) awaitPublishers(ctx context.Context, p *replayPage, memory *bud
 		return false, nil
 	}
 	c, others := r.box.conn, r.box.conn.server.cluster.AwaitRouted
-	var filters []string
-	for _, progress := range p.searches {
-		filters = append(filters, progress.search.query().Filter)
-	}
+	filters := xslices.Map(p.searches, func(progress searchProgress) string { return progress.search.query().Filter })
 	// Only updates that began before the read can be older than the page. If the replay also waited for later updates, a busy publisher
 	// could delay it forever. The age is reduced by 1%, because another node's clock may run slower.
 	readAt := time.Now()

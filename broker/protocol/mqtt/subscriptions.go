@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // subscription is one of a session's topic filters. It must not be modified after subscriptions.put.
@@ -111,12 +112,7 @@ func (t *subscriptions) find(share, filter string) *subscription {
 		s, _ := t.index.Get(filter)
 		return s
 	}
-	for _, s := range *t.list(share) {
-		if s.share == share && s.filter == filter {
-			return s
-		}
-	}
-	return nil
+	return xslices.Find(*t.list(share), func(s *subscription) bool { return s.share == share && s.filter == filter })
 }
 
 // put adds a subscription, or replaces the one with the same filter.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // routedTimeout limits one call of AwaitRouted. It is shorter than the timeout of a query between nodes.
@@ -44,14 +45,11 @@ func (s *unroutedUpdates) begin(vhost string, messages []staged) {
 func (s *unroutedUpdates) add(key topicKey) *unroutedUpdate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.latest == nil {
-		s.latest, s.replaced = make(map[topicKey]*unroutedUpdate), make(map[*unroutedUpdate]chan struct{})
-	}
 	if previous := s.latest[key]; previous != nil {
-		s.replaced[previous] = make(chan struct{})
+		xmaps.Put(&s.replaced, previous, make(chan struct{}))
 	}
 	u := &unroutedUpdate{key, s, time.Now()}
-	s.latest[key] = u
+	xmaps.Put(&s.latest, key, u)
 	return u
 }
 

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -49,24 +50,13 @@ func Handle(ctx context.Context, s *core.Session, message []byte) (Result, error
 		refused := asRefusal(err)
 		status, body = refused.status, strings.ToValidUTF8(refused.text, "\uFFFD")
 		countRefusal(s, r.method, refused, errcode.Of(err))
-		if status >= statusUnavailable {
+		if status >= http.StatusServiceUnavailable {
 			s.Logger().Warn("management request failed", "method", r.method, "path", r.target, "error", err)
 		}
 	}
 	r.result.Response = encodeResponse(r.id, status, body)
 	return r.result, nil
 }
-
-const (
-	statusOK          = 200
-	statusCreated     = 201
-	statusNoContent   = 204
-	statusBadRequest  = 400
-	statusForbidden   = 403
-	statusNotFound    = 404
-	statusConflict    = 409
-	statusUnavailable = 503
-)
 
 type request struct {
 	session        *core.Session
@@ -128,14 +118,14 @@ func (r *request) serve(ctx context.Context) (status int, body any, err error) {
 	operation := operations[route]
 	switch {
 	case operation == nil:
-		return 0, nil, refuse(statusBadRequest, "unsupported request %s %s", r.method, path)
+		return 0, nil, refuse(http.StatusBadRequest, "unsupported request %s %s", r.method, path)
 	case route == "GET /bindings":
 		variable = query
 	case query != "":
-		return 0, nil, refuse(statusBadRequest, "%s %s takes no query parameters", r.method, path)
+		return 0, nil, refuse(http.StatusBadRequest, "%s %s takes no query parameters", r.method, path)
 	}
 	if (r.method == "GET" || r.method == "DELETE") && !r.body.IsNull() {
-		return 0, nil, refuse(statusBadRequest, "the body of a %s request must be null", r.method)
+		return 0, nil, refuse(http.StatusBadRequest, "the body of a %s request must be null", r.method)
 	}
 	if segments[1] == "queues" || segments[1] == "exchanges" {
 		if variable, err = parseName(variable); err != nil {
@@ -147,11 +137,11 @@ func (r *request) serve(ctx context.Context) (status int, body any, err error) {
 
 func (r *request) setToken(context.Context, string) (int, any, error) {
 	if r.body.Type() != wire10.TypeBinary {
-		return 0, nil, refuse(statusBadRequest, "the token must be of type binary, not %v", r.body.Type())
+		return 0, nil, refuse(http.StatusBadRequest, "the token must be of type binary, not %v", r.body.Type())
 	}
 	token, _ := r.body.Bytes()
 	r.result.Refresh, r.result.Token = true, string(token)
-	return statusNoContent, nil, nil
+	return http.StatusNoContent, nil, nil
 }
 
 // refusal is an error that is sent to the client as a response with an HTTP status.
@@ -172,11 +162,11 @@ func countRefusal(s *core.Session, method string, r *refusal, d errcode.Details)
 	switch {
 	case method == "GET":
 		return
-	case r.status == statusForbidden:
+	case r.status == http.StatusForbidden:
 		kind = core.AccessRefused
-	case r.status == statusNotFound:
+	case r.status == http.StatusNotFound:
 		kind = core.NotFound
-	case r.status >= statusUnavailable:
+	case r.status >= http.StatusServiceUnavailable:
 		kind = core.Internal
 	}
 	s.CountRefusedRequest(errcode.With(&core.Error{Kind: kind, Text: r.text}, d))
@@ -188,13 +178,13 @@ func asRefusal(err error) *refusal {
 	}
 	switch e := core.Classify(err); {
 	case e.Kind == core.AccessRefused:
-		return &refusal{statusForbidden, e.Text}
+		return &refusal{http.StatusForbidden, e.Text}
 	case e.Kind != core.Internal:
-		return &refusal{statusBadRequest, e.Text}
+		return &refusal{http.StatusBadRequest, e.Text}
 	case e.Text == "":
-		return &refusal{statusUnavailable, "the request failed; see the broker's log"}
+		return &refusal{http.StatusServiceUnavailable, "the request failed; see the broker's log"}
 	default:
-		return &refusal{statusUnavailable, e.Text}
+		return &refusal{http.StatusServiceUnavailable, e.Text}
 	}
 }
 
@@ -212,9 +202,9 @@ const maxShortString = 255
 func checkShortString(what, text string) error {
 	switch {
 	case len(text) > maxShortString:
-		return refuse(statusBadRequest, "%s has %d bytes; the limit is %d", what, len(text), maxShortString)
+		return refuse(http.StatusBadRequest, "%s has %d bytes; the limit is %d", what, len(text), maxShortString)
 	case !utf8.ValidString(text):
-		return refuse(statusBadRequest, "%s %q is not valid UTF-8", what, text)
+		return refuse(http.StatusBadRequest, "%s %q is not valid UTF-8", what, text)
 	}
 	return nil
 }
@@ -222,7 +212,7 @@ func checkShortString(what, text string) error {
 // checkName rejects a name with line breaks. The core would strip them, so the request could affect an object with a different name.
 func checkName(name string) error {
 	if strings.ContainsAny(name, "\r\n") {
-		return refuse(statusBadRequest, "Bad name '%s': line feed and carriage return characters not allowed", name)
+		return refuse(http.StatusBadRequest, "Bad name '%s': line feed and carriage return characters not allowed", name)
 	}
 	return checkShortString("the name", name)
 }
@@ -230,7 +220,7 @@ func checkName(name string) error {
 func parseName(segment string) (string, error) {
 	name, err := url.PathUnescape(segment)
 	if err != nil {
-		return "", refuse(statusBadRequest, "bad path segment '%s': %v", segment, err)
+		return "", refuse(http.StatusBadRequest, "bad path segment '%s': %v", segment, err)
 	}
 	return name, checkName(name)
 }

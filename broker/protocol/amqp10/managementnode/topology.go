@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
@@ -14,17 +15,18 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 func (r *request) getQueue(ctx context.Context, name string) (int, any, error) {
 	info, err := r.session.InspectQueue(ctx, name)
 	if err != nil {
 		if q := errcode.Of(err).Resource; q.Kind != "" && core.Classify(err).Kind == core.NotFound {
-			return 0, nil, refuse(statusNotFound, "%v not found", q)
+			return 0, nil, refuse(http.StatusNotFound, "%v not found", q)
 		}
-		return 0, nil, withStatus(err, core.NotFound, statusNotFound)
+		return 0, nil, withStatus(err, core.NotFound, http.StatusNotFound)
 	}
-	return statusOK, r.describeQueue(info), nil
+	return http.StatusOK, r.describeQueue(info), nil
 }
 
 func (r *request) declareQueue(ctx context.Context, name string) (int, any, error) {
@@ -36,29 +38,26 @@ func (r *request) declareQueue(ctx context.Context, name string) (int, any, erro
 	}
 	switch {
 	case spec.Name == "":
-		return 0, nil, refuse(statusBadRequest, "declare queue with empty name not allowed")
+		return 0, nil, refuse(http.StatusBadRequest, "declare queue with empty name not allowed")
 	case strings.HasPrefix(spec.Name, "amq."): // the core does not reject every such name: it lets AMQP 0-9-1 clients declare reply queues
-		return 0, nil, refuse(statusForbidden, "queue '%s' starts with reserved prefix 'amq.'", spec.Name)
+		return 0, nil, refuse(http.StatusForbidden, "queue '%s' starts with reserved prefix 'amq.'", spec.Name)
 	}
 	info, err := r.session.DeclareQueue(ctx, spec)
 	switch {
 	case errcode.Of(err).Code == errcode.QueueLimit:
-		return 0, nil, withStatus(err, core.PreconditionFailed, statusForbidden)
+		return 0, nil, withStatus(err, core.PreconditionFailed, http.StatusForbidden)
 	case err != nil:
-		return 0, nil, withStatus(err, core.PreconditionFailed, statusConflict)
+		return 0, nil, withStatus(err, core.PreconditionFailed, http.StatusConflict)
 	case info.Created:
-		return statusCreated, r.describeQueue(info), nil
+		return http.StatusCreated, r.describeQueue(info), nil
 	}
-	return statusOK, r.describeQueue(info), nil
+	return http.StatusOK, r.describeQueue(info), nil
 }
 
 func (r *request) describeQueue(info core.QueueInfo) wire10.Map {
 	q := info.Queue
 	leader, nodes := r.session.Replicas(q)
-	replicas := wire10.Array{Type: wire10.TypeString}
-	for _, node := range nodes {
-		replicas.Items = append(replicas.Items, node)
-	}
+	replicas := wire10.Array{Type: wire10.TypeString, Items: xslices.Map(nodes, func(node string) any { return node })}
 	kind := q.Type()
 	if topology.IsReplyQueue(q.Name) {
 		kind = "rabbit_volatile_queue"
@@ -77,15 +76,15 @@ func (r *request) describeQueue(info core.QueueInfo) wire10.Map {
 
 func (r *request) deleteQueue(ctx context.Context, name string) (int, any, error) {
 	deleted, err := r.session.DeleteQueue(ctx, name, false, false)
-	return statusOK, wire10.Map{{Key: "message_count", Value: deleted}}, err
+	return http.StatusOK, wire10.Map{{Key: "message_count", Value: deleted}}, err
 }
 
 func (r *request) purgeQueue(ctx context.Context, name string) (int, any, error) {
 	purged, err := r.session.Purge(ctx, name)
 	if err != nil {
-		return 0, nil, withStatus(err, core.NotFound, statusNotFound)
+		return 0, nil, withStatus(err, core.NotFound, http.StatusNotFound)
 	}
-	return statusOK, wire10.Map{{Key: "message_count", Value: purged}}, nil
+	return http.StatusOK, wire10.Map{{Key: "message_count", Value: purged}}, nil
 }
 
 func (r *request) declareExchange(ctx context.Context, name string) (int, any, error) {
@@ -100,13 +99,13 @@ func (r *request) declareExchange(ctx context.Context, name string) (int, any, e
 		return 0, nil, err
 	}
 	if _, err := r.session.DeclareExchange(ctx, x); err != nil {
-		return 0, nil, withStatus(err, core.PreconditionFailed, statusConflict)
+		return 0, nil, withStatus(err, core.PreconditionFailed, http.StatusConflict)
 	}
-	return statusNoContent, nil, nil
+	return http.StatusNoContent, nil, nil
 }
 
 func (r *request) deleteExchange(ctx context.Context, name string) (int, any, error) {
-	return statusNoContent, nil, r.session.DeleteExchange(ctx, name, false)
+	return http.StatusNoContent, nil, r.session.DeleteExchange(ctx, name, false)
 }
 
 func (r *request) bind(ctx context.Context, _ string) (int, any, error) {
@@ -121,17 +120,17 @@ func (r *request) bind(ctx context.Context, _ string) (int, any, error) {
 	_, toQueue := r.body.Lookup("destination_queue")
 	_, b.ToExchange = r.body.Lookup("destination_exchange")
 	if !hasSource || toQueue == b.ToExchange {
-		return 0, nil, refuse(statusBadRequest, "a binding needs 'source', and either 'destination_queue' or 'destination_exchange'")
+		return 0, nil, refuse(http.StatusBadRequest, "a binding needs 'source', and either 'destination_queue' or 'destination_exchange'")
 	}
 	if err := checkBinding(&b); err != nil {
 		return 0, nil, err
 	}
-	return statusNoContent, nil, r.session.Bind(ctx, b)
+	return http.StatusNoContent, nil, r.session.Bind(ctx, b)
 }
 
 func checkBinding(b *topology.Binding) error {
 	if b.Source == "" || (b.ToExchange && b.Destination == "") {
-		return refuse(statusForbidden, "operation not permitted on the default exchange")
+		return refuse(http.StatusForbidden, "operation not permitted on the default exchange")
 	}
 	return cmp.Or(checkName(b.Source), checkName(b.Destination), checkShortString("the binding key", b.RoutingKey))
 }
@@ -139,7 +138,7 @@ func checkBinding(b *topology.Binding) error {
 func (r *request) listBindings(ctx context.Context, query string) (int, any, error) {
 	q, err := url.ParseQuery(query)
 	if err != nil || !q.Has("src") || !q.Has("key") || q.Has("dste") == q.Has("dstq") || len(q) != 3 {
-		return 0, nil, refuse(statusBadRequest, "bad query '%s': it needs 'src', 'key', and either 'dste' or 'dstq'", query)
+		return 0, nil, refuse(http.StatusBadRequest, "bad query '%s': it needs 'src', 'key', and either 'dste' or 'dstq'", query)
 	}
 	found, err := r.session.Bindings(ctx, topology.Binding{
 		Source: q.Get("src"), Destination: q.Get("dste") + q.Get("dstq"), ToExchange: q.Has("dste"), RoutingKey: q.Get("key"),
@@ -157,7 +156,7 @@ func (r *request) listBindings(ctx context.Context, query string) (int, any, err
 			{Key: "arguments", Value: fromTable(b.Arguments)}, {Key: "location", Value: location},
 		})
 	}
-	return statusOK, list, err
+	return http.StatusOK, list, err
 }
 
 // escape percent-encodes everything but the unreserved characters of a URI.
@@ -175,7 +174,7 @@ func argumentsHash(arguments topology.Arguments) string {
 var bindingSegment = regexp.MustCompile(`^src=([^;]+);dst([eq])=([^;]+);key=([^;]*);args=([\w-]*)$`)
 
 func (r *request) unbind(ctx context.Context, segment string) (int, any, error) {
-	malformed := refuse(statusBadRequest, "bad binding path segment '%s'", segment)
+	malformed := refuse(http.StatusBadRequest, "bad binding path segment '%s'", segment)
 	m := bindingSegment.FindStringSubmatch(segment)
 	if m == nil {
 		return 0, nil, malformed
@@ -197,8 +196,8 @@ func (r *request) unbind(ctx context.Context, segment string) (int, any, error) 
 	for _, b := range found {
 		if argumentsHash(b.Arguments) == hash {
 			like.Arguments = b.Arguments
-			return statusNoContent, nil, r.session.Unbind(ctx, like)
+			return http.StatusNoContent, nil, r.session.Unbind(ctx, like)
 		}
 	}
-	return statusNoContent, nil, err
+	return http.StatusNoContent, nil, err
 }

@@ -3,6 +3,7 @@ package managementnode
 import (
 	"maps"
 	"math"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -11,17 +12,18 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 	"github.com/warrenmq/warren/internal/broker/typed"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // decodeFields decodes each entry of the request body into the matching pointer in fields. It rejects unknown entries.
 func (r *request) decodeFields(what string, fields map[string]any) error {
 	body, err := r.body.Decode()
 	if err != nil {
-		return refuse(statusBadRequest, "bad request body: %v", err)
+		return refuse(http.StatusBadRequest, "bad request body: %v", err)
 	}
 	m, ok := body.(wire10.Map)
 	if !ok {
-		return refuse(statusBadRequest, "the request body must be a map, not %v", r.body.Type())
+		return refuse(http.StatusBadRequest, "the request body must be a map, not %v", r.body.Type())
 	}
 	for _, e := range m {
 		key, _ := typed.StringOrSymbol(e.Key)
@@ -37,10 +39,10 @@ func (r *request) decodeFields(what string, fields map[string]any) error {
 			}
 			ok = ok || e.Value == nil
 		default:
-			return refuse(statusBadRequest, "bad %s '%v': unknown name", what, e.Key)
+			return refuse(http.StatusBadRequest, "bad %s '%v': unknown name", what, e.Key)
 		}
 		if !ok {
-			return refuse(statusBadRequest, "bad %s '%s': wrong type", what, key)
+			return refuse(http.StatusBadRequest, "bad %s '%s': wrong type", what, key)
 		}
 		if err != nil {
 			return err
@@ -59,7 +61,7 @@ func toTable(m wire10.Map, depth int) (map[string]any, error) {
 	for _, e := range m {
 		key, ok := typed.StringOrSymbol(e.Key)
 		if !ok {
-			return nil, refuse(statusBadRequest, "unsupported argument %v: its name must be a string or a symbol", e.Key)
+			return nil, refuse(http.StatusBadRequest, "unsupported argument %v: its name must be a string or a symbol", e.Key)
 		}
 		err := checkShortString("an argument name", key)
 		if err == nil {
@@ -74,7 +76,7 @@ func toTable(m wire10.Map, depth int) (map[string]any, error) {
 
 func toField(key string, value any, depth int) (_ any, err error) {
 	if depth > maxDepth {
-		return nil, refuse(statusBadRequest, "argument '%s' is nested more than %d levels deep", key, maxDepth)
+		return nil, refuse(http.StatusBadRequest, "argument '%s' is nested more than %d levels deep", key, maxDepth)
 	}
 	switch v := value.(type) {
 	case nil, bool, string, int8, int16, int32, int64, uint8, uint16, uint32, float32, float64:
@@ -102,7 +104,7 @@ func toField(key string, value any, depth int) (_ any, err error) {
 		}
 		return items, err
 	}
-	return nil, refuse(statusBadRequest, "unsupported argument '%s': AMQP 0-9-1 cannot represent its value", key)
+	return nil, refuse(http.StatusBadRequest, "unsupported argument '%s': AMQP 0-9-1 cannot represent its value", key)
 }
 
 // wideBool returns the two-byte encoding of a boolean, which RabbitMQ uses in management responses. RabbitMQ's JavaScript client reads the
@@ -141,11 +143,7 @@ func fromField(value any) any {
 	case map[string]any:
 		return fromTable(v)
 	case []any:
-		list := make(wire10.List, len(v))
-		for i := range v {
-			list[i] = fromField(v[i])
-		}
-		return list
+		return wire10.List(xslices.Map(v, fromField))
 	}
 	return nil
 }

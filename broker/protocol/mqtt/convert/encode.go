@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -123,9 +124,6 @@ func (h *headers) add(name, value string) {
 	if _, repeated := h.table[name]; repeated || len(h.table) == wire.TableEntriesMax || h.bytes+size > maxHeaderBytes {
 		return
 	}
-	if h.table == nil {
-		h.table = make(wire.Table)
-	}
-	h.table[name] = value
+	xmaps.Put(&h.table, name, any(value))
 	h.bytes += size
 }

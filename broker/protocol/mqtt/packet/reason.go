@@ -3,6 +3,7 @@ package packet
 import (
 	"bytes"
 	"fmt"
+	"slices"
 )
 
 // Reason is an MQTT 5.0 reason code. For earlier protocol versions, the code is translated during encoding.
@@ -83,10 +84,8 @@ func (r Reason) returnCode() byte {
 	if r == QuotaExceeded {
 		r = NotAuthorized // RabbitMQ uses this code when a connection limit is reached
 	}
-	for code, reason := range returnCodes {
-		if reason == r {
-			return byte(code)
-		}
+	if code := slices.Index(returnCodes[:], r); code >= 0 {
+		return byte(code)
 	}
 	return ServerUnavailable.returnCode()
 }
