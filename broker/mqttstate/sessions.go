@@ -212,7 +212,7 @@ func (s *State) index(session *Session) {
 			s.owned[p] = make(map[*Session]struct{})
 		}
 		s.owned[p][session] = struct{}{}
-		s.addOffline(session.VHost, -1)
+		xmaps.Add(&s.offline, session.VHost, -1)
 	}
 }
 
@@ -225,7 +225,7 @@ func (s *State) unindex(session *Session) {
 		s.timers.Delete(t)
 	}
 	if session.Connected() {
-		s.addOffline(session.VHost, 1)
+		xmaps.Add(&s.offline, session.VHost, 1)
 	}
 	p := session.Owner.Process
 	delete(s.owned[p], session)
@@ -242,11 +242,7 @@ func (s *State) find(k Key) *Session {
 // countRecord counts a record that was added (n is 1) or removed (n is -1). The record counts as disconnected while it is not indexed.
 func (s *State) countRecord(k Key, n int) {
 	s.addSessionBytes(k.VHost, n*recordBytes(k))
-	s.addOffline(k.VHost, n)
-}
-
-func (s *State) addOffline(vhost string, n int) {
-	xmaps.Add(&s.offline, vhost, n)
+	xmaps.Add(&s.offline, k.VHost, n)
 }
 
 // OfflineSessions returns the number of a virtual host's sessions that have no connection.

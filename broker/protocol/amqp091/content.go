@@ -81,10 +81,7 @@ func (ch *channel) header(ctx context.Context, payload []byte) error {
 	c.state = contentBody
 	// Reserve the first body frame before it is read. Otherwise each waiting publisher would hold a frame that is not counted.
 	firstFrame := int(min(c.header.BodySize, usualFrameMax))
-	if err := ch.c.client.ReservePartial(&c.reserved, len(c.raw), len(c.raw)+firstFrame); err != nil {
-		return causedBy(basicPublish, err)
-	}
-	return nil
+	return causedBy(basicPublish, ch.c.client.ReservePartial(&c.reserved, len(c.raw), len(c.raw)+firstFrame))
 }
 
 // body handles a body frame. A body that fits into one frame is not copied here.
@@ -163,8 +160,5 @@ func (ch *channel) complete(ctx context.Context, body []byte) error {
 	if cap(c.raw) > headerKept {
 		c.raw, c.header = nil, wire.ContentHeader{} // The header points into raw.
 	}
-	if err != nil {
-		return causedBy(basicPublish, err)
-	}
-	return nil
+	return causedBy(basicPublish, err)
 }

@@ -114,10 +114,7 @@ func (o *outbox) awaitRoom(ctx context.Context) {
 		o.full = !o.ended && !o.resizeShare()
 		full := o.full
 		o.mu.Unlock()
-		if !full {
-			return
-		}
-		if !wait.On(ctx, o.room) {
+		if !full || !wait.On(ctx, o.room) {
 			return
 		}
 	}

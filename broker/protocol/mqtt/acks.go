@@ -74,12 +74,8 @@ func (a *acks) restore(record *mqttstate.Session, staleBelow uint64, digests dig
 	a.nextNumber = max(a.nextNumber, record.NextNumber)
 	a.unstaged, a.staleBelow = a.nextNumber, staleBelow
 	for _, in := range record.Inbound {
-		a.setExchange(in.PacketID, exchange{number: in.Number, sum: digests.Received(in.PacketID, a.conn.flows.storesDigests)})
+		xmaps.Put(&a.unreleased, in.PacketID, exchange{number: in.Number, sum: digests.Received(in.PacketID, a.conn.flows.storesDigests)})
 	}
-}
-
-func (a *acks) setExchange(id uint16, e exchange) {
-	xmaps.Put(&a.unreleased, id, e)
 }
 
 // expect reserves a position in the acknowledgement order for a PUBLISH packet.
@@ -105,7 +101,7 @@ func (a *acks) expect(qos uint8, id uint16, dup bool, sum digest.Sum) (r receipt
 		}
 		r = receipt{number: e.number, sum: sum, resent: known, forwarded: e.current}
 		ack.kind, ack.ready = packet.PUBREC, e.current
-		a.setExchange(id, exchange{number: e.number, current: true})
+		xmaps.Put(&a.unreleased, id, exchange{number: e.number, current: true})
 	}
 	if !r.forwarded {
 		a.inFlight++

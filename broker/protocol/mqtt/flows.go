@@ -184,13 +184,10 @@ func (w *flowWriter) beginMove(ctx context.Context) (began bool, _ error) {
 		w.moving = make(chan struct{})
 	}
 	w.mu.Unlock()
-	if other == nil {
-		return began, nil
-	}
-	if !wait.On(ctx, other) {
+	if other != nil && !wait.On(ctx, other) {
 		return false, ctx.Err()
 	}
-	return false, nil
+	return began, nil
 }
 
 // chooseGroup picks a group for the flows. It prefers the group hosting the session's queue, because the session already depends on that

@@ -118,8 +118,6 @@ func (b *outbox) pump() {
 		b.backlog.sendHeldUpdates(b)
 		b.replay.sendPage()
 		b.backlog.sendHeld(b)
-	}
-	if b.running {
 		for idle := 0; idle < len(b.sources) && b.hasRoom() && !b.replay.holdsQueues(); idle++ {
 			b.turn = (b.turn + 1) % len(b.sources)
 			if b.sources[b.turn].sendNext() {

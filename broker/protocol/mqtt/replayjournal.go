@@ -38,19 +38,14 @@ func (j *journal) put(n *replayNote) {
 		n.number = j.lastNumber + 1
 	}
 	j.index(n)
-	j.mark(n, true)
+	xmaps.Put(&j.changed, n, true)
 }
 
 func (j *journal) index(n *replayNote) {
 	j.lastNumber = max(j.lastNumber, n.number)
-	if n.packetID == 0 {
-		return
+	if n.packetID != 0 {
+		xmaps.Put(&j.byPacketID, n.packetID, n)
 	}
-	xmaps.Put(&j.byPacketID, n.packetID, n)
-}
-
-func (j *journal) mark(n *replayNote, keep bool) {
-	xmaps.Put(&j.changed, n, keep)
 }
 
 // remove deletes a note in the background. It does nothing for a note that is not in the journal.
@@ -61,7 +56,7 @@ func (j *journal) remove(n *replayNote) {
 	}
 	delete(j.changed, n)
 	if n.stored {
-		j.mark(n, false)
+		xmaps.Put(&j.changed, n, false)
 		j.schedule()
 	}
 }

@@ -74,10 +74,7 @@ func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions
 // add starts consuming from the queue of s. If wait is set, the first attempt to subscribe is synchronous. Further attempts run in the
 // background, so the client can still publish and ping.
 func (b *outbox) add(ctx context.Context, s *source, wait bool) {
-	attached := false
-	if wait {
-		attached = s.tryAttach(ctx) == nil
-	}
+	attached := wait && s.tryAttach(ctx) == nil
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.sources = append(b.sources, s)
