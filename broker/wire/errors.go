@@ -11,6 +11,9 @@ import (
 // replyTextMax is the maximum length of a reply text, which is a short string.
 const replyTextMax = 255
 
+// Name returns a reply code's name as RabbitMQ spells it in reply texts.
+func Name(code uint16) string { return cmp.Or(codeNames[code], "UNKNOWN") }
+
 // Error is a protocol violation or a rejected operation, as reported to the client.
 type Error struct {
 	Code     uint16

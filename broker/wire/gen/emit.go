@@ -19,11 +19,11 @@ func writeCodes(w *bytes.Buffer, s *spec) {
 		}
 		fmt.Fprintln(w)
 	}
-	fmt.Fprint(w, ")\n\n// Name returns a reply code's name as RabbitMQ spells it in reply texts.\nfunc Name(code uint16) string {\nswitch code {\n")
+	fmt.Fprint(w, ")\n\nvar codeNames = map[uint16]string{\n")
 	for _, c := range codes {
-		fmt.Fprintf(w, "case %s: return %q\n", goName(c.Name), strings.ToUpper(strings.ReplaceAll(c.Name, "-", "_")))
+		fmt.Fprintf(w, "%s: %q,\n", goName(c.Name), strings.ToUpper(strings.ReplaceAll(c.Name, "-", "_")))
 	}
-	fmt.Fprint(w, "}\nreturn \"UNKNOWN\"\n}\n\n")
+	fmt.Fprint(w, "}\n\n")
 	fmt.Fprint(w, "// Hard reports whether an error of this code closes the connection rather than the channel.\n"+
 		"// A code that the specification does not know is hard.\nfunc Hard(code uint16) bool {\nswitch code {\ncase ")
 	var soft []string
