@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxScheduledTasks limits scheduledTasks to the largest prefetch count. Further tasks count as ordinary deliveries.
@@ -26,10 +27,7 @@ func (s *scheduledTasks) add(ds []leader.Delivery, now func() time.Duration) (ad
 		if !ok || time.Until(due) <= 0 {
 			continue
 		}
-		if *s == nil {
-			*s = make(scheduledTasks)
-		}
-		(*s)[ds[i].Seq] = now() + min(time.Until(due), maxDelay)
+		xmaps.Put(s, ds[i].Seq, now()+min(time.Until(due), maxDelay))
 		added++
 	}
 	return added

@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/internal/broker/consume"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Source is a queue with the settings that affect its deliveries.
@@ -252,13 +253,10 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k.sub, k.listed = sub, true
-	switch {
-	case k.chunks != nil:
+	if k.chunks != nil {
 		c.streamSubscriptions = append(c.streamSubscriptions, k.chunks)
-	case c.subscribers == nil:
-		c.subscribers = map[*Subscriber]struct{}{k: {}}
-	default:
-		c.subscribers[k] = struct{}{}
+	} else {
+		xmaps.Put(&c.subscribers, k, struct{}{})
 	}
 	if !c.Info.Internal {
 		c.b.consumers.add(k)

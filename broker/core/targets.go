@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // targets is the set of queues that a session has published to. Only the client's goroutine changes the set, under the lock of the
@@ -60,11 +61,9 @@ func (x *publisherIndex) add(s *Session, id queue.ID) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.sessions == nil {
-		x.sessions, x.counts = make(map[*Session]struct{}), make(map[queue.ID]int)
-	}
-	t.queues[id], x.sessions[s] = struct{}{}, struct{}{}
-	x.counts[id]++
+	t.queues[id] = struct{}{}
+	xmaps.Put(&x.sessions, s, struct{}{})
+	xmaps.Add(&x.counts, id, 1)
 }
 
 // remove empties a session's set of targets.
@@ -77,9 +76,7 @@ func (x *publisherIndex) remove(s *Session) {
 	if _, counted := x.sessions[s]; counted {
 		delete(x.sessions, s)
 		for id := range s.targets.queues {
-			if x.counts[id]--; x.counts[id] == 0 {
-				delete(x.counts, id)
-			}
+			xmaps.Add(&x.counts, id, -1)
 		}
 	}
 	s.targets.queues = nil

@@ -49,8 +49,7 @@ func (tx *Transaction) Add(p *Publication) error {
 	kept.Message.Properties, kept.Message.Body = bytes.Clone(m.Properties), bytes.Clone(m.Body)
 	kept.Message.Extensions = bytes.Clone(m.Extensions)
 	if m.Stamp != nil {
-		stamp := *m.Stamp
-		kept.Message.Stamp = &stamp
+		kept.Message.Stamp = new(*m.Stamp)
 	}
 	kept.Route.Queues, kept.Route.Delayed = slices.Clone(to.Queues), slices.Clone(to.Delayed)
 	tx.messages = append(tx.messages, kept)
@@ -148,8 +147,7 @@ func (s *Session) publishAll(ctx context.Context, messages []Publication, hooks 
 			return err
 		}
 	}
-	began := time.Now()
-	c.flow.commit.Begin(&began)
+	c.flow.commit.Begin(new(time.Now()))
 	defer c.flow.commit.End()
 	if routed && hooks.Waiting != nil {
 		hooks.Waiting()

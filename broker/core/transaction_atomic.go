@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Committer commits transactions atomically. It requires cluster level 3.
@@ -90,8 +91,7 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 		return nil, nil
 	}
 	c.watchFlow()
-	began := time.Now()
-	c.flow.commit.Begin(&began)
+	c.flow.commit.Begin(new(time.Now()))
 	defer c.flow.commit.End()
 	if ordered {
 		if err := s.awaitEarlierPublishes(ctx); err != nil {
@@ -222,10 +222,7 @@ func (o *optionalTargets) add(t *topology.Topology, p *Publication) {
 		if _, known := (*o)[id]; (known && !required) || lasting(id) {
 			continue
 		}
-		if *o == nil {
-			*o = make(optionalTargets)
-		}
-		(*o)[id] = !required
+		xmaps.Put(o, id, !required)
 	}
 }
 

@@ -41,8 +41,7 @@ type Lease struct {
 
 // Extend makes the lease last until LeaseDuration after from.
 func (l *Lease) Extend(from time.Time) {
-	until := from.Add(LeaseDuration)
-	l.until.Store(&until)
+	l.until.Store(new(from.Add(LeaseDuration)))
 }
 
 // Successor returns a lease that continues l for later deliveries. l then runs out, because the caller extends only the successor.

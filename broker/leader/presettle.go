@@ -93,10 +93,8 @@ func (q *queueRuntime) withdrawOffer() {
 			return
 		}
 	}
-	if p.releasing == nil {
-		p.releasing = make(map[queue.ID]struct{})
-	}
-	p.releasing[q.id], e.control.releases = struct{}{}, true
+	xmaps.Put(&p.releasing, q.id, struct{}{})
+	e.control.releases = true
 	e.control.Submit(queue.Presettle{Queue: q.id, Term: e.cfg.Term}, func(queue.Result) {
 		delete(p.releasing, q.id)
 		p.unreleased.Add(-1)

@@ -1,6 +1,9 @@
 package policy
 
-import "github.com/warrenmq/warren/internal/broker/setting"
+import (
+	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xslices"
+)
 
 // Control describes one of the numbers in queue.Controls. It is both a policy key and, with the prefix "x-", a queue argument.
 type Control struct {
@@ -11,11 +14,9 @@ type Control struct {
 
 // Controls lists all controls.
 func Controls() []Control {
-	var list []Control
-	for _, s := range setting.Controls {
-		list = append(list, Control{Key: s.Key, Values: s.Values.Text, Streams: s.Queues&setting.Stream != 0})
-	}
-	return list
+	return xslices.Map(setting.Controls, func(s *setting.Setting) Control {
+		return Control{Key: s.Key, Values: s.Values.Text, Streams: s.Queues&setting.Stream != 0}
+	})
 }
 
 // Argument returns the name of the control's queue argument.

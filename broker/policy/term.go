@@ -50,10 +50,7 @@ func BinaryTerm(s string) string {
 	case s == "":
 		return "<<>>"
 	case !printable:
-		parts := make([]string, len(s))
-		for i := range len(s) {
-			parts[i] = strconv.Itoa(int(s[i]))
-		}
+		parts := xslices.Map([]byte(s), func(b byte) string { return strconv.Itoa(int(b)) })
 		return "<<" + strings.Join(parts, ",") + ">>"
 	case utf8.RuneCountInString(s) != len(s):
 		return "<<" + quoted(s, `"`) + "/utf8>>"

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Presettle reserves the messages of its own log entry for a no-ack consumer of the current leader. That leader may deliver a presettled
@@ -148,10 +149,7 @@ func (s *State) extendPresettled(q *Queue, c pendingPresettle) {
 	if q.bytes > c.Bytes && gap.First <= gap.Last && q.live(gap) > 0 {
 		return
 	}
-	if s.presettled == nil {
-		s.presettled = make(presettled)
-	}
-	s.presettled[q.id] = presettledRange{r, c.Term}
+	xmaps.Put(&s.presettled, q.id, presettledRange{r, c.Term})
 	q.mark = max(q.mark, r.Last) // so that a queue's first delivery needs no Mark command either
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // transactions holds a State's transaction records. Its zero value is empty.
@@ -346,10 +347,7 @@ func (s *State) holdOf(id ID) *txHold {
 
 // lockedQueues returns the distinct queues that contain messages locked by p.
 func (p *PreparedPart) lockedQueues() []ID {
-	ids := make([]ID, len(p.Settlements))
-	for i := range ids {
-		ids[i] = p.Settlements[i].Queue
-	}
+	ids := xslices.Map(p.Settlements, func(t TxSettlement) ID { return t.Queue })
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Usage is the size of the messages that a group stores, as in Queue.Bytes. A message counts once for each queue that holds it.
@@ -276,10 +277,8 @@ func (q *Queue) unfinished() bool { return q.sealed || q.unconfigured() }
 
 func (s *State) setUnfinished(id ID, unfinished bool) {
 	switch {
-	case unfinished && s.pending == nil:
-		s.pending = map[ID]struct{}{id: {}}
 	case unfinished:
-		s.pending[id] = struct{}{}
+		xmaps.Put(&s.pending, id, struct{}{})
 	case s.pending != nil:
 		if delete(s.pending, id); len(s.pending) == 0 {
 			s.pending = nil // a map never shrinks

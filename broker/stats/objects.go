@@ -25,11 +25,7 @@ func (r *registry[K, V]) Of(name K) *V {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if v = r.of[name]; v == nil {
-		v = new(V)
-		xmaps.Put(&r.of, name, v)
-	}
-	return v
+	return xmaps.GetOrNew(&r.of, name)
 }
 
 // Find returns the counters of an object, or nil if it has none.

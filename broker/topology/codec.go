@@ -127,12 +127,7 @@ func valid(v any, depth int) bool {
 		}
 		return true
 	case []any:
-		for _, e := range v {
-			if !valid(e, depth+1) {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(v, func(e any) bool { return !valid(e, depth+1) })
 	}
 	return FieldType(v) != ""
 }

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
@@ -24,12 +25,10 @@ const ReceivedFrom = "x-received-from"
 
 // Visited reports whether a hop list, such as the ReceivedFrom header, contains the given cluster and vhost.
 func Visited(hops []any, cluster, vhost string) bool {
-	for _, hop := range hops {
-		if table, _ := hop.(map[string]any); table["cluster-name"] == cluster && table["vhost"] == vhost {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(hops, func(hop any) bool {
+		table, _ := hop.(map[string]any)
+		return table["cluster-name"] == cluster && table["vhost"] == vhost
+	})
 }
 
 func (t *Topology) checkFederationExchange(x *Exchange) error {

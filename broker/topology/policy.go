@@ -73,10 +73,7 @@ func (e *effectiveByQueue) store(q *Queue, f effectivePolicies) {
 		delete(*e, q.ID)
 		return
 	}
-	if *e == nil {
-		*e = make(effectiveByQueue)
-	}
-	(*e)[q.ID] = f
+	xmaps.Put(e, q.ID, f)
 }
 
 // hasKey reports whether any policy defines key.

@@ -116,11 +116,7 @@ func (v *vhost) allQueues() []*Queue {
 
 // appendQueues appends the ordinary queues, sorted by name.
 func (v *vhost) appendQueues(list []*Queue) []*Queue {
-	list = slices.Grow(list, len(v.queues))
-	for q := range v.sorted.Ascend {
-		list = append(list, q)
-	}
-	return list
+	return slices.AppendSeq(slices.Grow(list, len(v.queues)), v.sorted.Ascend)
 }
 
 // queuesWithPrefix yields the ordinary queues whose names begin with prefix, sorted by name.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Batch collects the next log entry, and remembers the settlements of the entries in flight.
@@ -48,14 +49,11 @@ func (c *Batch) EndDeadLetter(id queue.ID, number uint64, outcome queue.Counter)
 }
 
 func (c *Batch) add(key settleKey, seq uint64, bytes int) {
-	if c.index == nil {
-		c.index = make(map[settleKey]int)
-	}
 	i, ok := c.index[key]
 	if !ok {
 		i = len(c.next.Settlements)
 		c.next.Settlements = append(c.next.Settlements, Settlement{Queue: key.queue, Fate: key.fate, Outcome: key.outcome})
-		c.index[key] = i
+		xmaps.Put(&c.index, key, i)
 	}
 	s := &c.next.Settlements[i]
 	c.messages++

@@ -1,5 +1,7 @@
 package seqs
 
+import "slices"
+
 // Heap is a binary min-heap. A Heap may hold every message of a queue, so it avoids container/heap's allocation per element.
 type Heap[T interface{ Before(T) bool }] []T
 
@@ -27,12 +29,7 @@ func (h *Heap[T]) Pop() T {
 
 // Keep removes the elements for which f returns false.
 func (h *Heap[T]) Keep(f func(T) bool) {
-	kept := (*h)[:0]
-	for _, x := range *h {
-		if f(x) {
-			kept = append(kept, x)
-		}
-	}
+	kept := slices.DeleteFunc(*h, func(x T) bool { return !f(x) })
 	*h = append(make(Heap[T], 0, len(kept)), kept...)
 	for i := len(kept)/2 - 1; i >= 0; i-- {
 		h.down(i)

@@ -71,11 +71,7 @@ func SortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return cmp.Or(compare(keys[a], keys[b]), a-b) })
-	in := make([]T, len(list))
-	for i, at := range order {
-		in[i] = list[at]
-	}
-	return in
+	return xslices.Map(order, func(at int) T { return list[at] })
 }
 
 // NameFilter returns a case-insensitive matcher for a substring or regular expression, or nil if name is empty. A regular expression can be

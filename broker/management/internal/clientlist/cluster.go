@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Query lists the objects of one kind on all nodes.
@@ -135,11 +136,7 @@ func (q Query[T]) With(ctx context.Context, use func([]T) error) error {
 // Keys returns the keys of all objects, in their order.
 func (q Query[T]) Keys(ctx context.Context) ([]Key, error) {
 	rows, _, err := q.choose(ctx, &selection{Scope: q.Scope})
-	keys := make([]Key, len(rows))
-	for i := range rows {
-		keys[i] = rows[i].Key
-	}
-	return keys, err
+	return xslices.Map(rows, func(r row) Key { return r.Key }), err
 }
 
 // Count returns the number of objects.

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // AskLeaders returns a Counter for one preview. Once ctx has ended, all figures are unknown. leaderOf names the node that leads a queue.
@@ -34,10 +35,7 @@ func AskLeaders(ctx context.Context, peers nodequery.Client, leaderOf func(*topo
 }
 
 func readBacklogs(ctx context.Context, peers nodequery.Client, queues []*topology.Queue) map[queue.ID]Backlog {
-	request := nodequery.Request{Kind: nodequery.Queues, Queues: make([]queue.ID, len(queues))}
-	for i, q := range queues {
-		request.Queues[i] = q.ID
-	}
+	request := nodequery.Request{Kind: nodequery.Queues, Queues: xslices.Map(queues, func(q *topology.Queue) queue.ID { return q.ID })}
 	backlogs := make(map[queue.ID]Backlog, len(queues))
 	for _, response := range peers.Query(ctx, request) {
 		for i := range response.Queues {

@@ -123,10 +123,7 @@ func (s *scan) countRemovals(endangered []transition, count Counter) {
 	if len(endangered) == 0 {
 		return
 	}
-	queues := make([]*topology.Queue, len(endangered))
-	for i := range endangered {
-		queues[i] = endangered[i].queue
-	}
+	queues := xslices.Map(endangered, func(c transition) *topology.Queue { return c.queue })
 	backlogs, now := count(queues), time.Now()
 	for i := range endangered {
 		if b, known := backlogs[queues[i].ID]; known {

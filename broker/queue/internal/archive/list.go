@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // List holds the segments of one stream. They are always taken from the oldest runs, so every segment precedes every run. A segment's
@@ -46,10 +47,7 @@ func (a *List) Insert(i int, f File) {
 	a.messages, a.bytes, a.runs = a.messages+f.Messages(), a.bytes+f.Bytes, a.runs+f.Runs
 	a.countOffloaded(&f, 1)
 	for _, share := range f.Owners {
-		if a.owned == nil {
-			a.owned = make(map[ident.Owner]uint64)
-		}
-		a.owned[share.Owner] += share.Bytes
+		xmaps.Put(&a.owned, share.Owner, a.owned[share.Owner]+share.Bytes)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // claimsPerProducer limits the distance between a claim's stamp number and the stamp's floor. At the limit, new claims get a new producer
@@ -27,10 +28,7 @@ func (t Claims) Claim(c *Change, epoch uint64, removed func(seq uint64) bool) Re
 	if removed(c.Seq) { // its earlier claim may be gone, and a new stamp would let a second copy through
 		return Result{Status: Applied}
 	}
-	if t[c.Queue] == nil {
-		t[c.Queue] = new(queueClaims)
-	}
-	qc := t[c.Queue]
+	qc := xmaps.GetOrNew(&t, c.Queue)
 	qc.dropSettled(removed)
 	i := qc.find(c.Seq)
 	if i < 0 {
@@ -51,12 +49,7 @@ func (t Claims) Unclaim(c *Change) Result {
 }
 
 func (qc *queueClaims) find(seq uint64) int {
-	for i := range qc.open {
-		if qc.open[i].Seq == seq {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(qc.open, func(c Claim) bool { return c.Seq == seq })
 }
 
 // dropSettled removes claims on messages that have left the queue, starting with the oldest claim. A claim leaks if a node fails between

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // Open returns a copy of a queue's open claims, oldest first.
@@ -12,10 +13,7 @@ func (t Claims) Open(queue ident.ID) []Claim { return slices.Clone(t[queue].open
 
 // Mirror stores claims that another cluster has issued. New claims get another producer ID, so they never raise the floor of these.
 func (t Claims) Mirror(queue ident.ID, claims []Claim) {
-	if t[queue] == nil {
-		t[queue] = new(queueClaims)
-	}
-	qc := t[queue]
+	qc := xmaps.GetOrNew(&t, queue)
 	for _, c := range claims {
 		if i := qc.find(c.Seq); i >= 0 {
 			qc.open[i] = c

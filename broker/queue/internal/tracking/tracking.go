@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // The limits for one stream.
@@ -75,10 +76,7 @@ func (o *Offsets) Store(offset NamedValue) (stored bool) {
 	if !ValidName(offset.Name) || (!known && len(*o) >= MaxOffsets) {
 		return false
 	}
-	if *o == nil {
-		*o = make(Offsets)
-	}
-	(*o)[offset.Name] = offset.Value
+	xmaps.Put(o, offset.Name, offset.Value)
 	return true
 }
 
