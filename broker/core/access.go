@@ -156,12 +156,8 @@ func (c *Client) CheckQueueExists(ctx context.Context, name string) error {
 	if err := c.preferLease(ctx); err != nil {
 		return err
 	}
-	return c.lookupQueue(ctx, name, func(t *topology.Topology) (err error) {
-		if t.LiveQueue(c.Info.VHost, name) == nil {
-			_, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
-		}
-		return err
-	})
+	_, err := c.findAnyQueue(ctx, name)
+	return err
 }
 
 // ErrUserChanged is returned by Reauthenticate for the credentials of another user.

@@ -219,7 +219,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 		}
 	}
 	if c.reportsEvents() {
-		c.cfg.Events.ConnectionOpened(c.withProperties())
+		c.cfg.Events.ConnectionOpened(new(*c.infoWithProperties()))
 	}
 	c.watchExpiry()
 	return c.flow.queue.Context(ctx)
@@ -352,7 +352,7 @@ func (c *Client) Close() {
 		delete(c.b.byID, c.Info.ID)
 		c.b.mu.Unlock()
 		if c.reportsEvents() {
-			c.cfg.Events.ConnectionClosed(c.withProperties())
+			c.cfg.Events.ConnectionClosed(new(*c.infoWithProperties()))
 		}
 	}
 	c.deliveries.Close()

@@ -78,6 +78,17 @@ func (c *Client) findQueue(ctx context.Context, name string) (q *topology.Queue,
 	return q, err
 }
 
+// findAnyQueue is like findQueue, but also finds the exclusive queues of other connections.
+func (c *Client) findAnyQueue(ctx context.Context, name string) (q *topology.Queue, err error) {
+	err = c.lookupQueue(ctx, name, func(t *topology.Topology) (err error) {
+		if q = t.LiveQueue(c.Info.VHost, name); q == nil {
+			_, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
+		}
+		return err
+	})
+	return q, err
+}
+
 // settings returns the effective settings of a queue.
 func (c *Client) settings(q *topology.Queue) (s queue.Settings) {
 	c.cfg.Definitions.View(func(t *topology.Topology) { s = t.Settings(q) })

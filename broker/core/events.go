@@ -35,15 +35,6 @@ func (c *Client) asActor(ctx context.Context) context.Context {
 	return events.WithActor(ctx, c.Info.User)
 }
 
-// withProperties returns a copy of a started client's Info. If the Conn is a PropertyLister, it supplies the client properties.
-func (c *Client) withProperties() *Info {
-	i := c.Info
-	if p, ok := c.conn.(PropertyLister); ok {
-		i.ClientProperties = p.ClientProperties()
-	}
-	return &i
-}
-
 // countConsumers records how many consumers a session has when it stops, for the channel.closed event.
 func (s *Session) countConsumers() {
 	c := s.c

@@ -164,16 +164,11 @@ func (s *Session) InspectQueue(ctx context.Context, name string) (QueueInfo, err
 	if err := c.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, name); err != nil {
 		return info, err
 	}
-	if err := c.lookupQueue(ctx, name, func(t *topology.Topology) (err error) {
-		info.Queue = t.LiveQueue(s.vhost(), name)
-		if info.Queue == nil {
-			_, err = t.FindQueue(s.vhost(), name, c.Info.ID)
-		}
-		return err
-	}); err != nil {
+	var err error
+	if info.Queue, err = c.findAnyQueue(ctx, name); err != nil {
 		return info, err
 	}
-	err := c.awaitVisible(ctx)
+	err = c.awaitVisible(ctx)
 	if err == nil {
 		err = s.fillCounts(ctx, &info)
 	}

@@ -45,12 +45,7 @@ func (s *Session) hasReplyConsumer() bool {
 
 // findReplyQueue looks up a direct reply-to queue, even another session's. Responders use this to check that a requester still exists.
 func (s *Session) findReplyQueue(ctx context.Context, spec *QueueSpec) (q *topology.Queue, created bool, err error) {
-	err = s.c.lookupQueue(ctx, spec.Name, func(t *topology.Topology) (err error) {
-		if q = t.LiveQueue(s.vhost(), spec.Name); q == nil {
-			_, err = t.FindQueue(s.vhost(), spec.Name, s.c.Info.ID)
-		}
-		return err
-	})
+	q, err = s.c.findAnyQueue(ctx, spec.Name)
 	return q, false, err
 }
 

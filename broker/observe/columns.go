@@ -133,18 +133,10 @@ const headsTime = time.Second
 // Heads returns the timestamp property of each queue's first message, in Unix seconds. It covers only queues led by this node. Each queue
 // requires a log read, so Heads stops after headsTime and omits the remaining queues.
 func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64 {
-	ctx, cancel := context.WithTimeout(ctx, headsTime)
-	defer cancel()
 	stamps := make(map[queue.ID]int64)
-	for _, e := range r.cfg.Engines() {
-		heads, err := e.Heads(ctx, ids)
-		if err != nil {
-			continue // leadership was lost, or time ran out
-		}
-		for _, h := range heads {
-			if v := message.Stored(h.Properties); v.HasTimestamp() {
-				stamps[h.Queue] = v.Timestamp
-			}
+	for _, h := range r.FirstMessages(ctx, ids) {
+		if v := message.Stored(h.Properties); v.HasTimestamp() {
+			stamps[h.Queue] = v.Timestamp
 		}
 	}
 	return stamps

@@ -133,8 +133,7 @@ func appendCommand(dst []byte, c Command) []byte {
 	case DeadLettered:
 		return appendRanges(appendTag(dst, tagDeadLettered, c.Queue), c.Ranges)
 	case Held:
-		dst = binary.LittleEndian.AppendUint64(appendTag(dst, tagHeld, c.Queue), c.Messages)
-		return binary.LittleEndian.AppendUint64(dst, c.Bytes)
+		return appendU64s(appendTag(dst, tagHeld, c.Queue), c.Messages, c.Bytes)
 	case Configure:
 		return c.Settings.append(appendTag(dst, tagConfigure, c.Queue))
 	case Interrupt:
@@ -152,8 +151,7 @@ func appendCommand(dst []byte, c Command) []byte {
 		dst = binary.LittleEndian.AppendUint64(appendTag(dst, tagPurge, c.Queue), c.Through)
 		return appendRanges(dst, c.Keep)
 	case Mark:
-		dst = binary.LittleEndian.AppendUint64(appendTag(dst, tagMark, c.Queue), c.Seq)
-		return binary.LittleEndian.AppendUint64(dst, c.Term)
+		return appendU64s(appendTag(dst, tagMark, c.Queue), c.Seq, c.Term)
 	case Presettle:
 		return c.append(dst)
 	case Unseal:
@@ -406,7 +404,7 @@ func (r *reader) streamCommand(tag byte, q ID) Command {
 	case tagLoseSegment:
 		return LoseSegment{Queue: q, Number: r.Uint64(), InRecovery: r.Bool(), Keep: r.keptSegments(q)}
 	case tagGiveUpSegment:
-		return GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q), LastChunks: r.lastChunks()}
+		return GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q), LastChunks: r.u64s()}
 	case tagReturnSegment:
 		return ReturnSegment{Queue: q, Number: r.Uint64()}
 	case tagOffloadSegment:

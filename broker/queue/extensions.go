@@ -147,12 +147,7 @@ func (e Extensions) WithoutDue() (rest Extensions) {
 	if _, ok := e.Get(ExtensionSchedule); !ok {
 		return e
 	}
-	for r := newReader(e); r.Len() > 0; {
-		if tag, value := r.extension(); tag != ExtensionSchedule && !r.Failed() {
-			rest = rest.Append(tag, value)
-		}
-	}
-	return rest
+	return e.appendOthers(nil, ExtensionSchedule)
 }
 
 // dueTag returns the value of ExtensionSchedule. If the extension is absent, it returns 0, which means due immediately.
@@ -209,10 +204,15 @@ func (e Extensions) AMQP10() (form uint8, parts [5][]byte, ok bool) {
 
 // Without returns a copy of e with the given tag removed.
 func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
+	return slices.Clip(e.appendOthers(nil, tag))
+}
+
+// appendOthers appends the extensions that do not have the tag to dst.
+func (e Extensions) appendOthers(dst Extensions, tag ExtensionTag) Extensions {
 	for r := newReader(e); r.Len() > 0; {
 		if t, value := r.extension(); t != tag && !r.Failed() {
-			others = others.Append(t, value)
+			dst = dst.Append(t, value)
 		}
 	}
-	return slices.Clip(others)
+	return dst
 }

@@ -70,24 +70,12 @@ const (
 )
 
 func (s Status) String() string {
-	switch s {
-	case Applied:
-		return "applied"
-	case Repeated:
-		return "repeated"
-	case Gap:
-		return "gap"
-	case Stale:
-		return "stale"
-	case NoQueue:
-		return "no queue"
-	case ReadOnly:
-		return "read-only"
-	case Relocated:
-		return "relocated"
-	default:
+	if s < Applied || s > Relocated {
 		return fmt.Sprintf("Status(%d)", uint8(s))
 	}
+	return [...]string{
+		Applied: "applied", Repeated: "repeated", Gap: "gap", Stale: "stale", NoQueue: "no queue", ReadOnly: "read-only", Relocated: "relocated",
+	}[s]
 }
 
 // Result is what the state machine returns for one committed command.

@@ -289,10 +289,5 @@ func (e Extensions) WithAnnotations(a Annotations) Extensions {
 		return e
 	}
 	rest := make(Extensions, 0, len(e)+len(a)+1+binary.MaxVarintLen32)
-	for r := newReader(e); r.Len() > 0; {
-		if tag, value := r.extension(); tag != ExtensionAnnotations && !r.Failed() {
-			rest = rest.Append(tag, value)
-		}
-	}
-	return rest.Append(ExtensionAnnotations, a)
+	return e.appendOthers(rest, ExtensionAnnotations).Append(ExtensionAnnotations, a)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/varint"
 	"github.com/warrenmq/warren/internal/xmaps"
 )
 
@@ -39,9 +40,7 @@ const (
 )
 
 func (c Presettle) append(dst []byte) []byte {
-	dst = binary.LittleEndian.AppendUint64(appendTag(dst, tagPresettle, c.Queue), c.Within.First)
-	dst = binary.LittleEndian.AppendUint64(dst, c.Within.Last)
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, c.Term), c.Bytes)
+	return appendU64s(appendTag(dst, tagPresettle, c.Queue), c.Within.First, c.Within.Last, c.Term, c.Bytes)
 }
 
 // WithPresettle returns a copy of a session's publish batch, or of a result of JoinPublish, that begins with the given commands. The
@@ -163,9 +162,7 @@ func (s *State) trimPresettled(id ID) {
 func (p presettled) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(p)))
 	for _, id := range slices.Sorted(maps.Keys(p)) {
-		dst = binary.AppendUvarint(dst, uint64(id))
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, p[id].First), p[id].Last)
-		dst = binary.AppendUvarint(dst, p[id].term)
+		dst = varint.AppendUvarints(dst, uint64(id), p[id].First, p[id].Last, p[id].term)
 	}
 	return dst
 }

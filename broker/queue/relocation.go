@@ -319,14 +319,13 @@ func (s *State) checkRelocations(c Tx) TxRefusal {
 }
 
 func (c Relocate) append(dst []byte) []byte {
-	le := binary.LittleEndian
-	dst = append(le.AppendUint64(appendTag(dst, tagRelocate, c.Queue), c.Number), byte(c.Step))
+	dst = append(appendU64s(appendTag(dst, tagRelocate, c.Queue), c.Number), byte(c.Step))
 	if c.Notes != "" {
 		dst[len(dst)-1] |= notesBit
 		dst = varint.AppendString(dst, c.Notes)
 	}
 	if c.Step > Leave {
-		dst = le.AppendUint64(le.AppendUint64(dst, c.Proof.Hold), c.Proof.Received)
+		dst = appendU64s(dst, c.Proof.Hold, c.Proof.Received)
 	}
 	return dst
 }

@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -268,8 +267,7 @@ const hasRestore = 16
 //
 //	backup u64, from u64, next u64, flags u8 (1: last, 2: copy), spans, [if copy: offsets and publishers as named values]
 func (c Restore) append(dst []byte) []byte {
-	le := binary.LittleEndian
-	dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, c.Backup), c.From), c.Next)
+	dst = appendU64s(dst, c.Backup, c.From, c.Next)
 	dst = restoring.AppendSpans(restoring.AppendFlags(dst, c.Last, c.Copy != nil), c.Spans)
 	if c.Copy != nil {
 		dst = tracking.AppendValues(tracking.AppendValues(dst, c.Copy.Offsets), c.Copy.Publishers)

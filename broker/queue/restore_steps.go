@@ -308,8 +308,7 @@ func (c RestoreTracking) applyToStream(q *Queue, m moment) Result {
 }
 
 func (c RestoreTracking) appendTo(dst []byte) []byte {
-	le := binary.LittleEndian
-	dst = le.AppendUint64(le.AppendUint64(appendTag(dst, tagRestoreTracking, c.Queue), c.Backup), c.From)
+	dst = appendU64s(appendTag(dst, tagRestoreTracking, c.Queue), c.Backup, c.From)
 	return tracking.AppendValues(tracking.AppendValues(dst, c.Offsets), c.Publishers)
 }
 

@@ -103,11 +103,7 @@ func (c DropScheduled) appendKind(dst []byte) []byte {
 
 func (c Copies) append(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint32(dst, c.Section)
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(c.Numbers)))
-	for _, n := range c.Numbers {
-		dst = binary.LittleEndian.AppendUint64(dst, n)
-	}
-	return dst
+	return appendU64s(appendCount32(dst, len(c.Numbers)), c.Numbers...)
 }
 
 func (r *reader) scheduleCommand(q ID) Command {

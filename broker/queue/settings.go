@@ -121,16 +121,10 @@ const (
 )
 
 func (o Overflow) String() string {
-	switch o {
-	case DropHead:
-		return "drop-head"
-	case RejectPublish:
-		return "reject-publish"
-	case RejectPublishDLX:
-		return "reject-publish-dlx"
-	default:
+	if o > RejectPublishDLX {
 		return fmt.Sprintf("Overflow(%d)", uint8(o))
 	}
+	return [...]string{DropHead: "drop-head", RejectPublish: "reject-publish", RejectPublishDLX: "reject-publish-dlx"}[o]
 }
 
 // Retry selects which requeued messages are delayed before they become ready again.

@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -39,22 +38,11 @@ func (c ReturnSegment) stream() ID { return c.Queue }
 
 func (c GiveUpSegment) appendTo(dst []byte) []byte {
 	dst = appendLoss(appendTag(dst, tagGiveUpSegment, c.Queue), c.Number, c.ByOperator, c.Keep)
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(c.LastChunks)))
-	for _, seq := range c.LastChunks {
-		dst = binary.LittleEndian.AppendUint64(dst, seq)
-	}
-	return dst
-}
-
-func (r *reader) lastChunks() (list []uint64) {
-	for range r.Count32(8) {
-		list = append(list, r.Uint64())
-	}
-	return list
+	return appendU64s(appendCount32(dst, len(c.LastChunks)), c.LastChunks...)
 }
 
 func (c ReturnSegment) appendTo(dst []byte) []byte {
-	return binary.LittleEndian.AppendUint64(appendTag(dst, tagReturnSegment, c.Queue), c.Number)
+	return appendU64s(appendTag(dst, tagReturnSegment, c.Queue), c.Number)
 }
 
 func (c GiveUpSegment) applyToStream(q *Queue, m moment) Result {

@@ -1,8 +1,6 @@
 package queue
 
 import (
-	"encoding/binary"
-
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue/internal/archive"
 )
@@ -46,12 +44,11 @@ func (c OffloadSegment) stream() ID { return c.Queue }
 func (c RecallSegment) stream() ID  { return c.Queue }
 
 func (c OffloadSegment) appendTo(dst []byte) []byte {
-	le := binary.LittleEndian
-	return appendText(le.AppendUint64(le.AppendUint64(appendTag(dst, tagOffloadSegment, c.Queue), c.Number), c.Checksum), c.Uploader)
+	return appendText(appendU64s(appendTag(dst, tagOffloadSegment, c.Queue), c.Number, c.Checksum), c.Uploader)
 }
 
 func (c RecallSegment) appendTo(dst []byte) []byte {
-	return binary.LittleEndian.AppendUint64(appendTag(dst, tagRecallSegment, c.Queue), c.Number)
+	return appendU64s(appendTag(dst, tagRecallSegment, c.Queue), c.Number)
 }
 
 func (r *reader) offloadSegment(q ID) OffloadSegment {

@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"encoding/binary"
 	"iter"
 	"maps"
 	"slices"
@@ -44,12 +43,11 @@ func (c CloseSegment) stream() ID  { return c.Queue }
 func (c CommitSegment) stream() ID { return c.Queue }
 
 func (c CloseSegment) appendTo(dst []byte) []byte {
-	return binary.LittleEndian.AppendUint64(appendTag(dst, tagCloseSegment, c.Queue), c.Last)
+	return appendU64s(appendTag(dst, tagCloseSegment, c.Queue), c.Last)
 }
 
 func (c CommitSegment) appendTo(dst []byte) []byte {
-	le := binary.LittleEndian
-	return le.AppendUint64(le.AppendUint64(le.AppendUint64(appendTag(dst, tagCommitSegment, c.Queue), c.Number), c.Size), c.Checksum)
+	return appendU64s(appendTag(dst, tagCommitSegment, c.Queue), c.Number, c.Size, c.Checksum)
 }
 
 // SegmentLimits determine when a stream's oldest runs are copied to a segment file. Sizes are as in Queue.Bytes.
@@ -235,13 +233,10 @@ func (c LoseSegment) appendTo(dst []byte) []byte {
 }
 
 func appendLoss(dst []byte, number uint64, flag bool, keep []Segment) []byte {
-	le := binary.LittleEndian
-	dst = varint.AppendBool(le.AppendUint64(dst, number), flag)
-	dst = le.AppendUint32(dst, uint32(len(keep)))
+	dst = varint.AppendBool(appendU64s(dst, number), flag)
+	dst = appendCount32(dst, len(keep))
 	for _, s := range keep {
-		for _, v := range [...]uint64{s.First, s.Last, s.Bytes, uint64(s.Oldest), uint64(s.Newest), s.Size, s.Checksum} {
-			dst = le.AppendUint64(dst, v)
-		}
+		dst = appendU64s(dst, s.First, s.Last, s.Bytes, uint64(s.Oldest), uint64(s.Newest), s.Size, s.Checksum)
 	}
 	return dst
 }

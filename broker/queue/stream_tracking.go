@@ -2,7 +2,6 @@ package queue
 
 import (
 	"cmp"
-	"encoding/binary"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -104,9 +103,8 @@ func (DeclarePublisher) Level() uint64 { return level.Fourth }
 func (c DeclarePublisher) stream() ID { return c.Queue }
 
 func (c DeclarePublisher) appendTo(dst []byte) []byte {
-	le := binary.LittleEndian
 	dst = tracking.AppendName(tracking.AppendName(appendTag(dst, tagDeclarePublisher, c.Queue), c.Reference), c.Node)
-	return le.AppendUint64(le.AppendUint64(dst, c.Epoch), c.Replaces)
+	return appendU64s(dst, c.Epoch, c.Replaces)
 }
 
 func (r *reader) declarePublisher(q ID) DeclarePublisher {

@@ -41,6 +41,13 @@ func appendU64s(dst []byte, values ...uint64) []byte {
 
 func appendCount32(dst []byte, n int) []byte { return binary.LittleEndian.AppendUint32(dst, uint32(n)) }
 
+func (r *reader) u64s() (list []uint64) {
+	for range r.Count32(8) {
+		list = append(list, r.Uint64())
+	}
+	return list
+}
+
 func (c *Tx) append(dst []byte) []byte {
 	dst = append(appendTag(dst, tagTx, ID(c.ID.Number)), byte(c.Step))
 	dst = c.Refusal.append(appendU64s(dst, c.ID.Coordinator.Incarnation, c.ID.Coordinator.Epoch, c.Floor))
@@ -50,10 +57,7 @@ func (c *Tx) append(dst []byte) []byte {
 
 func (r *reader) tx(number uint64) Tx {
 	c := Tx{Step: TxStep(r.Byte()), ID: TxID{Session{r.Uint64(), r.Uint64()}, number}, Floor: r.Uint64(), Refusal: r.txRefusal()}
-	for range r.Count32(8) {
-		c.Finished = append(c.Finished, r.Uint64())
-	}
-	c.Peers, c.Settlements = r.txTargets(), r.txSettlements()
+	c.Finished, c.Peers, c.Settlements = r.u64s(), r.txTargets(), r.txSettlements()
 	if c.Step < TxCommit || c.Step > txAbortInRecovery || (c.Step == TxPrepare && len(c.Peers) != 1) || c.Step.aborts() != (c.Refusal.Reason != 0) {
 		r.Fail()
 	}

@@ -111,12 +111,9 @@ func (s *skips) encode() []byte {
 		return nil
 	}
 	w := &writer{buf: []byte{0}}
-	for _, n := range [...]uint64{s.revision, uint64(s.usedIDs), s.recoveries, uint64(len(s.ranges))} {
-		w.uint(n)
-	}
+	w.uints(s.revision, uint64(s.usedIDs), s.recoveries, uint64(len(s.ranges)))
 	for _, r := range s.ranges {
-		w.uint(uint64(r.first))
-		w.uint(uint64(r.last))
+		w.uints(uint64(r.first), uint64(r.last))
 	}
 	return w.buf
 }

@@ -121,13 +121,9 @@ func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
 
 // readKey reads a message to find its key.
 func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
-	m, fromDisk, err := g.q.env.Store.Message(it)
-	if err != nil {
-		g.q.host.Unreadable(it.Seq, err)
+	var m queue.Message
+	if !g.q.load(it, &m) {
 		return 0, false
-	}
-	if fromDisk {
-		g.q.host.CountRead()
 	}
 	return g.keyOf(it.Seq, &m), true
 }

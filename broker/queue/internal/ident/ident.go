@@ -58,16 +58,8 @@ const (
 
 // String returns the reason as it appears in the x-death header.
 func (r Reason) String() string {
-	switch r {
-	case Rejected:
-		return "rejected"
-	case Expired:
-		return "expired"
-	case MaxLen:
-		return "maxlen"
-	case DeliveryLimited:
-		return "delivery_limit"
-	default:
+	if r < Rejected || r > DeliveryLimited {
 		return fmt.Sprintf("Reason(%d)", uint8(r))
 	}
+	return [...]string{Rejected: "rejected", Expired: "expired", MaxLen: "maxlen", DeliveryLimited: "delivery_limit"}[r]
 }
