@@ -48,7 +48,7 @@ func (m *Message) Validate() error {
 	if !m.Extensions.valid() {
 		return errors.New("invalid message extensions: the list is truncated or uses a reserved tag")
 	}
-	return m.validateStreamEntry()
+	return m.Extensions.validateStreamEntry(m.Stamp != nil || m.DuplicateCheck.isExtension())
 }
 
 // MaxHops is the maximum value of Message.Hops.

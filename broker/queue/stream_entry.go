@@ -154,10 +154,6 @@ func (m *Message) ValidateFor(to []ID) error {
 	return m.Validate()
 }
 
-func (m *Message) validateStreamEntry() error {
-	return m.Extensions.validateStreamEntry(m.Stamp != nil || m.DuplicateCheck.isExtension())
-}
-
 // validateStreamEntry checks the stream entry in e, if there is one. The argument says whether the message has a stamp or duplicate check.
 func (e Extensions) validateStreamEntry(deduplicated bool) error {
 	value, ok := e.Get(ExtensionStreamEntry)

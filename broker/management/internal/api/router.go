@@ -46,7 +46,8 @@ func (rt *router) find(escapedPath string) (*resource, Params) {
 	}
 	segments := strings.Split(strings.TrimSuffix(path, "/"), "/")
 	for i, s := range segments {
-		if segments[i], ok = unescape(s); !ok {
+		var err error
+		if segments[i], err = url.PathUnescape(s); err != nil {
 			return nil, nil
 		}
 	}
@@ -63,11 +64,6 @@ func (rt *router) find(escapedPath string) (*resource, Params) {
 // sentPath returns the path exactly as the client sent it. URL.EscapedPath would decode and re-encode a partly escaped path,
 // turning a %2F in a name into a separator.
 func sentPath(r *http.Request) string { return cmp.Or(r.URL.RawPath, r.URL.EscapedPath()) }
-
-func unescape(segment string) (string, bool) {
-	s, err := url.PathUnescape(segment)
-	return s, err == nil
-}
 
 func (r *resource) match(segments []string) (Params, bool) {
 	if len(segments) != len(r.pattern) {
