@@ -282,10 +282,7 @@ func (g *Group) AwaitDecisionPause(ctx context.Context) error {
 	g.proposing.Lock()
 	ended := g.pauses.decisions.ended
 	g.proposing.Unlock()
-	if ended == nil {
-		return nil
-	}
-	if !wait.On(ctx, ended) {
+	if ended != nil && !wait.On(ctx, ended) {
 		return ctx.Err()
 	}
 	return nil

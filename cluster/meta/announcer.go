@@ -98,12 +98,7 @@ func (a *announcer) join(deleted []*deletion) (rounds []*announcement) {
 
 // run sends the announcements until ctx ends.
 func (a *announcer) run(ctx context.Context) {
-	for {
-		select {
-		case <-a.wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.On(ctx, a.wake) {
 		a.mu.Lock()
 		round := a.next
 		a.next = nil

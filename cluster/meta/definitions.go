@@ -153,10 +153,7 @@ func (ds *definitionStore) commitDueDeletions(ctx context.Context) {
 	for ctx.Err() == nil {
 		pending := ds.deletions.list()
 		if len(pending) == 0 {
-			select {
-			case <-ds.deletions.added:
-			case <-ctx.Done():
-			}
+			wait.On(ctx, ds.deletions.added)
 			continue
 		}
 		pause := deletionDelay // a deletion that is added meanwhile is not due any earlier

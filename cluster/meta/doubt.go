@@ -59,10 +59,7 @@ func (dt *doubts) beginDoubt() {
 
 // resolveDoubt queries the other nodes until no queue is in doubt or ctx ends.
 func (dt *doubts) resolveDoubt(ctx context.Context) {
-	select {
-	case <-dt.ready:
-	case <-ctx.Done():
-	}
+	wait.On(ctx, dt.ready)
 	for reported := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, pollInterval) {
 		for _, id := range dt.cfg.liveOthers() {
 			if len(dt.InDoubt()) == 0 {
@@ -127,9 +124,7 @@ func (dt *doubts) inheritDeletions(ctx context.Context, id string) error {
 }
 
 func (a *announcer) Pending(ctx context.Context, req *pb.MetaPendingRequest) (*pb.MetaPendingResponse, error) {
-	select {
-	case <-a.doubts.ready:
-	default:
+	if !wait.Closed(a.doubts.ready) {
 		return nil, status.Error(codes.Unavailable, "this node is still starting")
 	}
 	if a.fsm.progress.await(ctx, req.GetIndex()) < req.GetIndex() {

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -298,9 +299,7 @@ func (p *progress) await(ctx context.Context, index uint64) uint64 {
 		}
 		reached := p.reached
 		p.mu.Unlock()
-		select {
-		case <-reached:
-		case <-ctx.Done():
+		if !wait.On(ctx, reached) {
 			return applied
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -82,9 +83,7 @@ func (g *grants) watchElections(ctx context.Context, r *raft.Raft) {
 		if _, term, err := g.node.leaderTerm(); err == nil {
 			g.record(term, "")
 		}
-		select {
-		case <-events:
-		case <-ctx.Done():
+		if !wait.On(ctx, events) {
 			return
 		}
 	}

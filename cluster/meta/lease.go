@@ -167,10 +167,7 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 			lastUse = time.Now()
 		}
 		if time.Since(lastUse) > leaseIdle && !l.failing.Load() {
-			select {
-			case <-l.wake:
-			case <-ctx.Done():
-			}
+			wait.On(ctx, l.wake)
 			continue
 		}
 		began := time.Now()

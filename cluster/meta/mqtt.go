@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -177,12 +178,8 @@ func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
 	if v.closed {
 		return nil
 	}
-	if ready := t.cfg.ClockReady; ready != nil {
-		select {
-		case <-ready:
-		default:
-			return nil
-		}
+	if ready := t.cfg.ClockReady; ready != nil && !wait.Closed(ready) {
+		return nil
 	}
 	var gone []mqttstate.Process
 	t.fsm.view(func(s *state) {

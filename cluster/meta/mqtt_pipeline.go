@@ -125,10 +125,7 @@ func (p *mqttPipeline) run(ctx context.Context) {
 			p.send(ctx, requests)
 			continue
 		}
-		select {
-		case <-p.wake:
-		case <-ctx.Done():
-		}
+		wait.On(ctx, p.wake)
 	}
 	close(p.applied)
 	visibility.Wait()

@@ -64,12 +64,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans transport.Comple
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	followers := make(map[raft.ServerID]chan struct{}) // wake channels of the sender goroutines, one per current or former member
-	for {
-		select {
-		case <-n.wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.On(ctx, n.wake) {
 		if r.State() != raft.Leader {
 			continue // an optimization: followers would reject a deposed leader's notice anyway
 		}
@@ -98,12 +93,7 @@ func (n *notifier) send(ctx context.Context, wake <-chan struct{}, t transport.C
 	if stream := t.CommitStream(to.ID); stream != nil {
 		trans = streamingTransport{t, stream}
 	}
-	for {
-		select {
-		case <-wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.On(ctx, wake) {
 		for attempt := range noticeAttempts {
 			if n.notify(trans, to) {
 				break

@@ -251,12 +251,7 @@ func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.Meta
 	var sends sync.WaitGroup
 	defer sends.Wait()
 	slots := make(chan struct{}, maxSending)
-	for {
-		select {
-		case <-p.wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.On(ctx, p.wake) {
 		select {
 		case slots <- struct{}{}: // wait for a send slot first, so that more commands can join the batch
 		case <-ctx.Done():

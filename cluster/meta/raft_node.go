@@ -158,12 +158,7 @@ func (rn *raftNode) reached(n uint64) error {
 }
 
 // refuse makes Run return err.
-func (rn *raftNode) refuse(err error) {
-	select {
-	case rn.refused <- err:
-	default:
-	}
-}
+func (rn *raftNode) refuse(err error) { wait.TrySend(rn.refused, err) }
 
 func isNotLeader(err error) bool {
 	return errors.Is(err, errNotLeader) || errors.Is(err, raft.ErrNotLeader)

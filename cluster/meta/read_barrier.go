@@ -54,12 +54,7 @@ func (b *barriers) take() *barrier {
 
 // run executes the barriers until ctx ends.
 func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
-	for {
-		select {
-		case <-b.wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.On(ctx, b.wake) {
 		next := b.take()
 		if next == nil {
 			continue

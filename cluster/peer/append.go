@@ -67,11 +67,9 @@ func (t *Transport) awaitPeer(id raft.ServerID, term uint64) bool {
 	if err != nil {
 		return false
 	}
-	timer := time.NewTimer(absentCheck)
-	defer timer.Stop()
 	select {
 	case <-c.link.comesUp():
-	case <-timer.C:
+	case <-time.After(absentCheck):
 	case <-t.ctx.Done():
 	}
 	r := t.raft.Load()

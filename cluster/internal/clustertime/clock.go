@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -122,9 +124,7 @@ func (c *Clock) synchronize(base int64) {
 }
 
 func (c *Clock) setReady() {
-	select {
-	case <-c.ready:
-	default:
+	if !wait.Closed(c.ready) {
 		close(c.ready)
 	}
 }

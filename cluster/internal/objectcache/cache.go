@@ -51,11 +51,9 @@ func (*Pending) Error() string { return "the messages are being fetched from the
 
 // Wait returns when the fetch has ended, when ctx ends, or after MaxWait.
 func (p *Pending) Wait(ctx context.Context) {
-	timer := time.NewTimer(MaxWait)
-	defer timer.Stop()
 	select {
 	case <-p.done:
-	case <-timer.C:
+	case <-time.After(MaxWait):
 	case <-ctx.Done():
 	}
 }

@@ -295,10 +295,7 @@ func (s *stores) await(ctx context.Context, q queue.ID) error {
 		finished = stream.last.finished
 	}
 	s.mu.Unlock()
-	if finished == nil {
-		return nil
-	}
-	if !wait.On(ctx, finished) {
+	if finished != nil && !wait.On(ctx, finished) {
 		return errors.Join(leader.ErrUnavailable, ctx.Err())
 	}
 	return nil

@@ -116,10 +116,8 @@ func (t *Transport) DialTimeout(to string, timeout time.Duration) (net.Conn, err
 	switch {
 	case !answers:
 		if timeout > 0 {
-			expired := time.NewTimer(timeout)
-			defer expired.Stop()
 			select {
-			case <-expired.C:
+			case <-time.After(timeout):
 			case <-t.closed:
 			}
 		}

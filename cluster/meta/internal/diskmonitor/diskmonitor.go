@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/stall"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Monitor watches the meta group's disk. If a write fails or times out, Run returns and the process stops. A failed write is never
@@ -63,10 +64,7 @@ func (g *Monitor) Do(write func() error) error {
 
 // Fail reports a disk failure, which makes g.Run return err. Only the first error is kept.
 func (g *Monitor) Fail(err error) {
-	select {
-	case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):
-	default:
-	}
+	wait.TrySend(g.failed, fmt.Errorf("disk I/O for the meta group failed: %w", err))
 }
 
 // Run returns an error when the disk has failed.

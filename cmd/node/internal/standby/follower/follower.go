@@ -136,10 +136,8 @@ func (f *Follower) follow(ctx context.Context, claimed pair.State) (succeeded bo
 
 // sleep waits for the duration or a change of the pair.
 func (f *Follower) sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-f.changed:
 	case <-ctx.Done():
 	}

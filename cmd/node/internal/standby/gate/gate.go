@@ -86,9 +86,7 @@ func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
 				g.Logger.Info("accepting clients and changes again")
 			}
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.On(ctx, changed) {
 			return nil
 		}
 	}

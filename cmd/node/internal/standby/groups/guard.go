@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -60,12 +61,7 @@ func guard(ctx context.Context, inner round.Capture, r replica, alarms Alarms, r
 func (c *guarded) watch(alarms Alarms, before int64) error {
 	ticker, began := time.NewTicker(diskPoll), time.Now()
 	defer ticker.Stop()
-	for {
-		select {
-		case <-c.ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for wait.On(c.ctx, ticker.C) {
 		switch grown := c.replica.AppliedBytes() - before; {
 		case time.Since(began) >= maxCaptureTime:
 			return errTooSlow
@@ -74,6 +70,7 @@ func (c *guarded) watch(alarms Alarms, before int64) error {
 			return errHoldsDisk
 		}
 	}
+	return nil
 }
 
 // call runs one step unless the capture has ended. The step's context also ends with the capture.

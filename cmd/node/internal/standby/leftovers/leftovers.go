@@ -67,10 +67,8 @@ func (f *Finisher) Run(ctx context.Context) error {
 				reasons, delay = f.pass(ctx, reasons), min(2*delay, maxDelay)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.On(ctx, changed) {
 			return nil
-		case <-changed:
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // sendTimeout limits how long a streamed request may stall, and the wait for its response. The peer can wait a minute for a leader, and
@@ -36,10 +37,8 @@ type streamedRequest struct {
 func (s streamedRequest) Read(p []byte) (int, error) {
 	n, err := s.from.Read(p)
 	s.stalled.Reset(sendTimeout)
-	select {
-	case <-s.ended: // the transport can go on reading after an early response
+	if wait.Closed(s.ended) { // the transport can go on reading after an early response
 		s.stalled.Stop()
-	default:
 	}
 	return n, err
 }

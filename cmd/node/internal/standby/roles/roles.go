@@ -104,9 +104,7 @@ func (r *Roles) watch() (pair.State, <-chan struct{}) {
 func pause(ctx context.Context, changed <-chan struct{}, d time.Duration) bool {
 	var expired <-chan time.Time
 	if d != 0 {
-		timer := time.NewTimer(d)
-		defer timer.Stop()
-		expired = timer.C
+		expired = time.After(d)
 	}
 	select {
 	case <-ctx.Done():
