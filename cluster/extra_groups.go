@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // ExtraGroups lets queues with a non-default replica count spread like the others. A new queue is offered the groups that the nodes would
@@ -46,10 +47,8 @@ func (d *Definitions) orExtraGroup(ctx context.Context, existing uint64, size in
 			}
 		}
 	}
-	var ledHere []uint64 // by preference, because another replica may have won the first election
-	for _, g := range groupsOf(all, d.cfg.Self.Node, size) {
-		ledHere = append(ledHere, g.ID)
-	}
+	// The groups are led here by preference, because another replica may have won the first election.
+	ledHere := xslices.Map(groupsOf(all, d.cfg.Self.Node, size), func(g meta.GroupInfo) uint64 { return g.ID })
 	id := choose(d.unreserved(candidates, all), ledHere, all)
 	g, isPlanned := planned[id]
 	if !isPlanned {

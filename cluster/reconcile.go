@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -385,9 +386,7 @@ func (r *reconciler) defined() (queues []queue.ID) {
 		if r.group == TransientGroup {
 			list = t.QueuesAt(r.self.Node)
 		}
-		for _, q := range list {
-			queues = append(queues, q.ID)
-		}
+		queues = xslices.Map(list, func(q *topology.Queue) queue.ID { return q.ID })
 	})
 	return queues
 }

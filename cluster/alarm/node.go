@@ -116,12 +116,8 @@ func New(cfg Config) (*Alarms, error) {
 	if cfg.Self == "" || cfg.Resources == nil || cfg.Locate == nil {
 		return nil, errors.New("alarm: Self, Resources and Locate are required")
 	}
-	if cfg.Watermark == (Limit{}) {
-		cfg.Watermark = DefaultWatermark
-	}
-	if cfg.DiskFreeLimit == (Limit{}) {
-		cfg.DiskFreeLimit = DefaultDiskFreeLimit
-	}
+	defaults.Set(&cfg.Watermark, DefaultWatermark)
+	defaults.Set(&cfg.DiskFreeLimit, DefaultDiskFreeLimit)
 	defaults.Set(&cfg.Tell, func(Kind) {})
 	defaults.Set(&cfg.MemoryLimit, func(uint64) {})
 	defaults.Set(&cfg.MemoryTarget, func(uint64) {})

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,9 +131,7 @@ func (g *Group) StartCapture(queues []queue.ID) *Capture {
 
 // observe notes that an entry is about to be applied, and records the dead letters that it removes. The caller holds the state's lock.
 func (c *Capture) observe(index uint64, commands []queue.Command) {
-	if c.changedAt == 0 {
-		c.changedAt = index
-	}
+	c.changedAt = cmp.Or(c.changedAt, index)
 	for _, command := range commands {
 		done, ok := queue.WithoutReason(command).(queue.DeadLettered)
 		if !ok || c.recorded > maxRecordedDeadLetters {

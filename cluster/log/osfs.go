@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // OSFS returns the real disk.
@@ -43,11 +45,7 @@ func (osFS) ReadDir(dir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := make([]string, len(entries))
-	for i, e := range entries {
-		names[i] = e.Name()
-	}
-	return names, nil
+	return xslices.Map(entries, os.DirEntry.Name), nil
 }
 
 func (osFS) Create(name string) (File, error) {

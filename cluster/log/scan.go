@@ -10,6 +10,8 @@ import (
 	"maps"
 	"slices"
 	"syscall"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const scanWindow = 1 << 20
@@ -90,10 +92,7 @@ func (s *scanner) fill() error {
 				return err
 			}
 			if err != nil {
-				if s.unread == nil {
-					s.unread = map[int64]bool{}
-				}
-				s.unread[page] = true
+				xmaps.Put(&s.unread, page, true)
 			}
 		}
 		if s.unread[page] {

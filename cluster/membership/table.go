@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -99,11 +100,8 @@ func (t *table) alive(m Member) {
 	if m.ID == t.self.ID {
 		return
 	}
-	for id, e := range t.members {
-		if e.member.Name == m.Name && id != m.ID && !e.member.Alive {
-			delete(t.members, id) // the dead member will not come back, because m has taken its name
-		}
-	}
+	// A dead member of that name will not come back, because m has taken its name.
+	maps.DeleteFunc(t.members, func(id string, e *entry) bool { return e.member.Name == m.Name && id != m.ID && !e.member.Alive })
 	m.Alive = true
 	now := &entry{member: m}
 	if before := t.members[m.ID]; before != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -149,11 +150,8 @@ func (a *announcer) send(ctx context.Context, id string, req *pb.MetaAnnounceReq
 	return resp.GetAccepted()
 }
 
-func (a *announcer) processes() (list []*pb.MetaProcess) {
-	for _, n := range a.local.Nodes() {
-		list = append(list, &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch})
-	}
-	return list
+func (a *announcer) processes() []*pb.MetaProcess {
+	return xslices.Map(a.local.Nodes(), func(n Node) *pb.MetaProcess { return &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch} })
 }
 
 // accepts records the deletions, and reports whether they may be acknowledged. It compares the processes last, so a new process either

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -93,10 +94,7 @@ func (a *appender) run(ctx context.Context, r *raft.Raft) {
 }
 
 func (a *appender) commit(r *raft.Raft, reqs []appendRequest) error {
-	e := &pb.MetaEntry{Proposer: a.self}
-	for _, req := range reqs {
-		e.Batches = append(e.Batches, req.batch)
-	}
+	e := &pb.MetaEntry{Proposer: a.self, Batches: xslices.Map(reqs, func(req appendRequest) *pb.MetaBatch { return req.batch })}
 	data, err := encode(e)
 	if err == nil {
 		err = a.calls.do(func() raft.Future { return r.Apply(data, enqueueTimeout) })

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 
@@ -257,8 +258,5 @@ func (l *bootstrapState) clearLost() error {
 }
 
 func before(a, b *pb.MetaAttempt) bool {
-	if a.GetEpoch() != b.GetEpoch() {
-		return a.GetEpoch() < b.GetEpoch()
-	}
-	return a.GetNumber() < b.GetNumber()
+	return cmp.Or(cmp.Compare(a.GetEpoch(), b.GetEpoch()), cmp.Compare(a.GetNumber(), b.GetNumber())) < 0
 }

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/defaults"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -147,35 +149,23 @@ func (c *Config) Validate() error {
 
 func (c *Config) withDefaults() Config {
 	d := *c
-	orElse(&d.Self.Level, level.Known)
-	orElse(&d.GroupsPerNode, 4)
-	orElse(&d.Replicas, 3)
-	orElse(&d.MaxVoters, 5)
-	orElse(&d.ApplyTimeout, 4500*time.Millisecond)
+	defaults.Set(&d.Self.Level, level.Known)
+	defaults.Set(&d.GroupsPerNode, 4)
+	defaults.Set(&d.Replicas, 3)
+	defaults.Set(&d.MaxVoters, 5)
+	defaults.Set(&d.ApplyTimeout, 4500*time.Millisecond)
 	d.VisibleTimeout = max(d.VisibleTimeout, leaseBound)
-	orElse(&d.StallTimeout, stall.DefaultTimeout)
-	orElse(&d.DropAfter, 10*time.Second)
-	orElse(&d.ReplaceAfter, 30*time.Second)
-	orElse(&d.RebuildAfter, 10*time.Minute)
-	orElse(&d.SnapshotBytes, 4<<20)
-	orElse(&d.TrailingEntries, 2048)
-	if d.Replica == nil {
-		d.Replica = func(context.Context, string, uint64) (peer.Replica, error) {
-			return peer.Replica{}, errors.ErrUnsupported
-		}
-	}
-	if d.Logger == nil {
-		d.Logger = slog.Default()
-	}
-	d.Logger = d.Logger.With("group", "meta")
+	defaults.Set(&d.StallTimeout, stall.DefaultTimeout)
+	defaults.Set(&d.DropAfter, 10*time.Second)
+	defaults.Set(&d.ReplaceAfter, 30*time.Second)
+	defaults.Set(&d.RebuildAfter, 10*time.Minute)
+	defaults.Set(&d.SnapshotBytes, 4<<20)
+	defaults.Set(&d.TrailingEntries, 2048)
+	defaults.Set(&d.Replica, func(context.Context, string, uint64) (peer.Replica, error) {
+		return peer.Replica{}, errors.ErrUnsupported
+	})
+	d.Logger = cmp.Or(d.Logger, slog.Default()).With("group", "meta")
 	return d
-}
-
-func orElse[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 // Guard can refuse a command before this node proposes it. No meta group lock is held during calls to a Guard.

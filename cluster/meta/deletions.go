@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxDeletions is the number of pending deletions at which a node commits its further deletions in the ordinary way.
@@ -255,10 +256,7 @@ func (p *pendingBinds) begin(q queueName) {
 func (p *pendingBinds) end(q queueName, abandoned, floor uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.inFlight[q]--
-	if p.inFlight[q] == 0 {
-		delete(p.inFlight, q)
-	}
+	xmaps.Add(&p.inFlight, q, -1)
 	if floor > p.floor {
 		p.floor = floor
 		maps.DeleteFunc(p.abandoned, func(_ queueName, number uint64) bool { return number < floor })

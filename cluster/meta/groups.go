@@ -139,13 +139,7 @@ func (v *view) growing(g GroupInfo) bool {
 
 // full reports whether the limit on concurrent replica moves (movesAtOnce) is reached.
 func (v *view) full() bool {
-	growing := 0
-	for _, g := range v.groups {
-		if v.growing(g) && !v.stuck[g.ID] {
-			growing++
-		}
-	}
-	return growing >= movesAtOnce
+	return xslices.Count(v.groups, func(g GroupInfo) bool { return v.growing(g) && !v.stuck[g.ID] }) >= movesAtOnce
 }
 
 func (v *view) hasMajority(g GroupInfo) bool {
@@ -167,13 +161,8 @@ func placeable(all []Node, groups []GroupInfo, alive map[string]bool) []placemen
 	return nodes
 }
 
-func open(nodes []placement.Node) (count int) {
-	for _, n := range nodes {
-		if !n.Closed {
-			count++
-		}
-	}
-	return count
+func open(nodes []placement.Node) int {
+	return xslices.Count(nodes, func(n placement.Node) bool { return !n.Closed })
 }
 
 // preferring returns the number of groups per preferred leader. It counts only groups with the default replica count.

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -209,12 +210,7 @@ func (t *leaderState) form(ctx context.Context) error {
 	for _, c := range t.cfg.Definitions {
 		f.Topology = append(f.Topology, topology.EncodeCommand(t.cfg.Limits.Attach(c)))
 	}
-	for _, u := range users {
-		f.Users = append(f.Users, userToProto(u))
-	}
-	for _, p := range permissions {
-		f.Permissions = append(f.Permissions, permissionToProto(p))
-	}
+	f.Users, f.Permissions = xslices.Map(users, userToProto), xslices.Map(permissions, permissionToProto)
 	err := t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Form{Form: f}}).err
 	if err == nil && t.cfg.Began != nil {
 		t.cfg.Began()

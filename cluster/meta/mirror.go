@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/xmaps"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -92,12 +93,10 @@ func (ms *MirrorStore) ApplyDefinitions(ctx context.Context, p pair.State, batch
 // the primary has a user of the same name.
 func (ms *MirrorStore) ApplyAccess(ctx context.Context, p pair.State, primary Access) (err error) {
 	var have Access
-	vhosts := make(map[string]bool)
+	var vhosts map[string]bool
 	ms.fsm.view(func(s *state) {
 		have = s.exportAccess()
-		for _, name := range s.topology.VHosts() {
-			vhosts[name] = true
-		}
+		vhosts = xmaps.SetOf(s.topology.VHosts())
 	})
 	var index uint64
 	for _, batch := range batchAccess(accessChanges(have, wantedAccess(have, primary, &p, vhosts))) {

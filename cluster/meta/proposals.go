@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -300,9 +301,7 @@ func (p *proposals) take() ([]*proposal, *pb.MetaBatch) {
 	for number := range p.waiting {
 		batch.Floor = min(batch.Floor, number)
 	}
-	for _, prop := range props {
-		batch.Commands = append(batch.Commands, prop.command)
-	}
+	batch.Commands = xslices.Map(props, func(prop *proposal) *pb.MetaCommand { return prop.command })
 	return props, batch
 }
 

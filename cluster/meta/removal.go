@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/placement"
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -45,12 +46,7 @@ func needed(groups []GroupInfo, id string, alive map[string]bool) (ids []uint64)
 		if !slices.Contains(g.Replicas, id) {
 			continue
 		}
-		living := 0
-		for _, other := range g.Replicas {
-			if alive[other] && other != id {
-				living++
-			}
-		}
+		living := xslices.Count(g.Replicas, func(other string) bool { return alive[other] && other != id })
 		if living <= len(g.Replicas)/2 {
 			ids = append(ids, g.ID)
 		}

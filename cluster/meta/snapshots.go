@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -174,27 +175,15 @@ func (s *state) prepareSnapshot(definitions func() []byte) func() ([]byte, error
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
 		LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
 		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Workers: s.workers.Snapshot(), Lineage: s.encodeLineage(),
-	}
-	for _, u := range s.sortedUsers() {
-		p.Users = append(p.Users, userToProto(u))
-	}
-	for _, perm := range s.permissions.sorted() {
-		p.Permissions = append(p.Permissions, permissionToProto(perm))
-	}
-	for _, topic := range s.topics.sorted() {
-		p.TopicPermissions = append(p.TopicPermissions, topicToProto(topic))
+		Users:            xslices.Map(s.sortedUsers(), userToProto),
+		Permissions:      xslices.Map(s.permissions.sorted(), permissionToProto),
+		TopicPermissions: xslices.Map(s.topics.sorted(), topicToProto),
+		Nodes:            xslices.Map(s.sortedNodes(), nodeToProto),
+		Groups:           xslices.Map(s.groupsWithReplicas(), groupToProto),
+		RemovedGroups:    xslices.Map(s.removed, groupToProto),
 	}
 	for _, user := range slices.Sorted(maps.Keys(s.limits)) {
 		p.UserLimits = append(p.UserLimits, &pb.MetaUserLimits{User: user, Limits: s.limits[user]})
-	}
-	for _, n := range s.sortedNodes() {
-		p.Nodes = append(p.Nodes, nodeToProto(n))
-	}
-	for _, g := range s.groupsWithReplicas() {
-		p.Groups = append(p.Groups, groupToProto(g))
-	}
-	for _, g := range s.removed {
-		p.RemovedGroups = append(p.RemovedGroups, groupToProto(g))
 	}
 	encodeMQTT := s.mqtt.PrepareSnapshot()
 	p = proto.CloneOf(p) // until here, p shares slices and maps with the state

@@ -449,11 +449,7 @@ func (o sessions) enter(b *pb.MetaBatch) (*session, bool) {
 	}
 	if b.GetFloor() > rec.floor {
 		rec.floor = b.GetFloor()
-		for number := range rec.done {
-			if number < rec.floor {
-				delete(rec.done, number)
-			}
-		}
+		maps.DeleteFunc(rec.done, func(number uint64, _ struct{}) bool { return number < rec.floor })
 	}
 	return rec, true
 }
@@ -488,11 +484,7 @@ func (o sessions) applied(id string, epoch, number uint64) bool {
 func (o sessions) toProto() []*pb.MetaOrigin {
 	list := make([]*pb.MetaOrigin, 0, len(o))
 	for id, rec := range o {
-		done := make([]uint64, 0, len(rec.done))
-		for number := range rec.done {
-			done = append(done, number)
-		}
-		slices.Sort(done)
+		done := slices.Sorted(maps.Keys(rec.done))
 		list = append(list, &pb.MetaOrigin{Id: id, Epoch: rec.epoch, Floor: rec.floor, Done: done, LastMqtt: rec.lastMQTT})
 	}
 	slices.SortFunc(list, func(a, b *pb.MetaOrigin) int { return strings.Compare(a.GetId(), b.GetId()) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // members makes at most one membership change per call, because Raft allows only one change at a time. The goal is to make every node a
@@ -194,9 +195,6 @@ func (v *view) votes(voters []string) map[string]int {
 	return votes
 }
 
-func (v *view) node(id string) (n Node) {
-	if i := slices.IndexFunc(v.nodes, func(n Node) bool { return n.ID == id }); i >= 0 {
-		n = v.nodes[i]
-	}
-	return n
+func (v *view) node(id string) Node {
+	return xslices.Find(v.nodes, func(n Node) bool { return n.ID == id })
 }

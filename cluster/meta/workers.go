@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -147,9 +148,6 @@ func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 // checkLeases excludes a process from worker assignment if it owns runnable workers but has stopped renewing its lease.
 func (t *leaderState) checkLeases(s *workerstate.State, wanted []workerstate.Wanted) {
 	now, timers := time.Now(), &t.workers
-	if timers.excluded == nil {
-		timers.excluded = make(map[workerstate.Process]time.Time)
-	}
 	maps.DeleteFunc(timers.excluded, func(p workerstate.Process, since time.Time) bool {
 		return now.Sub(since) >= workerExclusion || t.grants.lastRequest(t.term, p.Node).After(since)
 	})
@@ -163,7 +161,7 @@ func (t *leaderState) checkLeases(s *workerstate.State, wanted []workerstate.Wan
 	timers.runnable = runnable
 	for p, since := range runnable {
 		if !timers.isExcluded(p) && min(now.Sub(since), now.Sub(t.grants.lastRequest(t.term, p.Node))) >= workerLeaseWait {
-			timers.excluded[p] = now
+			xmaps.Put(&timers.excluded, p, now)
 			t.log.Warn("node does not renew its metadata lease; moving its shovels and federation links", "node", p.Node)
 		}
 	}

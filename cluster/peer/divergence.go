@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/revert"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -160,12 +161,7 @@ func (t *Transport) replacesCommitted(request *raft.AppendEntriesRequest) uint64
 	if t.divergence.compared.Load() || request.PrevLogTerm > end.term {
 		return 0 // Raft goes back to an earlier entry
 	}
-	var replacing *raft.Log
-	for _, e := range request.Entries {
-		if replacing == nil && e.Term > end.term {
-			replacing = e
-		}
-	}
+	replacing := xslices.Find(request.Entries, func(e *raft.Log) bool { return e.Term > end.term })
 	if replacing == nil && nearest(request, end.index) != end {
 		return 0
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -110,13 +111,7 @@ func (t *Transport) rank(ctx context.Context, own position, survivors []string) 
 		})
 	}
 	asking.Wait()
-	rank := 0
-	for _, a := range ahead {
-		if a {
-			rank++
-		}
-	}
-	return rank
+	return xslices.Count(ahead, func(yes bool) bool { return yes })
 }
 
 // Position reports the status of the local replica, for failover elections and for operators.

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // When a node's disk stalls, Raft's main loop blocks in a write, but heartbeats continue. Raft can then neither transfer leadership nor
@@ -131,11 +132,9 @@ func (t *Transport) successors(stalled func(serverID string) bool) (term uint64,
 		return 0, nil
 	}
 	voters := t.voters(r)
-	for _, id := range voters {
-		if id != t.all.cfg.Identity.ServerID && !stalled(id) && time.Since(t.Progress(id).At) < followerSilence {
-			healthy = append(healthy, id)
-		}
-	}
+	healthy = xslices.Filter(voters, func(id string) bool {
+		return id != t.all.cfg.Identity.ServerID && !stalled(id) && time.Since(t.Progress(id).At) < followerSilence
+	})
 	if len(healthy) <= len(voters)/2 {
 		return 0, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -20,10 +21,7 @@ type census map[string]*pb.SegmentInventoryReply
 
 // takeCensus asks nodes about at most inventoryMax files. It asks concurrently, so that a hung node delays it only once.
 func (n *Node) takeCensus(ctx context.Context, group uint64, nodes []string, files []streamfile.ID) census {
-	request := &pb.SegmentInventoryRequest{Group: group}
-	for _, id := range files {
-		request.Files = append(request.Files, fileKey(id))
-	}
+	request := &pb.SegmentInventoryRequest{Group: group, Files: xslices.Map(files, fileKey)}
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
 	replies := make([]*pb.SegmentInventoryReply, len(nodes))
@@ -169,11 +167,7 @@ func (a *Archive) localSegments() (list []queue.Segment) {
 
 // FileIDs returns the IDs of the segments' files.
 func FileIDs(group uint64, segments []queue.Segment) []streamfile.ID {
-	ids := make([]streamfile.ID, len(segments))
-	for i := range segments {
-		ids[i] = streamfile.IDOf(group, &segments[i])
-	}
-	return ids
+	return xslices.Map(segments, func(s queue.Segment) streamfile.ID { return streamfile.IDOf(group, &s) })
 }
 
 const (

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // tieredStream is the offloader's record of one stream. It follows the state incrementally, so that the state lock is held briefly however
@@ -118,11 +119,8 @@ func isLocal(s *queue.State, number uint64) bool {
 }
 
 func (t *tieredStream) restartScan() {
-	if t.earlier == nil {
-		t.earlier = make(map[uint64]*localSegment)
-	}
 	for _, segment := range t.local {
-		t.earlier[segment.Number] = segment
+		xmaps.Put(&t.earlier, segment.Number, segment)
 	}
 	t.local, t.scanned = nil, 0
 }

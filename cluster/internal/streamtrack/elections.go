@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamgroup"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -34,21 +35,16 @@ func (e *elections) report(from leader.EdgeID, r *pb.TrackingReport) ([]*pb.Trac
 	if len(r.GetMembers()) > streamgroup.MaxNodeMembers {
 		return nil, fmt.Errorf("report has %d members, but the limit is %d", len(r.Members), streamgroup.MaxNodeMembers)
 	}
-	report := streamgroup.Report{Number: r.GetNumber(), Members: make([]streamgroup.Member, len(r.GetMembers()))}
-	for i, m := range r.GetMembers() {
-		report.Members[i] = fromMember(m)
-	}
+	report := streamgroup.Report{Number: r.GetNumber(), Members: xslices.Map(r.GetMembers(), fromMember)}
 	e.mu.Lock()
 	decisions, ok := e.coordinator.Handle(time.Now(), from, report)
 	e.unlock()
 	if !ok {
 		return nil, errOvertaken
 	}
-	list := make([]*pb.TrackingDecision, len(decisions))
-	for i, d := range decisions {
-		list[i] = &pb.TrackingDecision{Verdict: uint32(d.Verdict), Since: d.Since}
-	}
-	return list, nil
+	return xslices.Map(decisions, func(d streamgroup.Decision) *pb.TrackingDecision {
+		return &pb.TrackingDecision{Verdict: uint32(d.Verdict), Since: d.Since}
+	}), nil
 }
 
 func (e *elections) list(q queue.ID) (members []*pb.TrackingMember, _ error) {
@@ -59,7 +55,7 @@ func (e *elections) list(q queue.ID) (members []*pb.TrackingMember, _ error) {
 		return nil, errTakingOver
 	}
 	for _, listed := range e.coordinator.List(now, q) {
-		m := toMember(&listed.Member)
+		m := toMember(listed.Member)
 		m.Node = listed.Node
 		members = append(members, m)
 	}
@@ -76,7 +72,7 @@ func (e *elections) activate(key streamgroup.Key) (found bool, _ error) {
 	return e.coordinator.Activate(now, key), nil
 }
 
-func toMember(m *streamgroup.Member) *pb.TrackingMember {
+func toMember(m streamgroup.Member) *pb.TrackingMember {
 	return &pb.TrackingMember{
 		Id: m.ID, Queue: uint64(m.Group.Queue), Group: []byte(m.Group.Name), SuperStream: []byte(m.SuperStream), Partition: uint32(m.Partition),
 		Connection: []byte(m.Connection), Subscription: uint32(m.Subscription), Since: m.Since, State: uint32(m.State), LeaseLeft: int64(m.LeaseLeft),

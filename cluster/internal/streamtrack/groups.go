@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamgroup"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -276,10 +277,7 @@ func (r *reporter) report(ctx context.Context) (int, error) {
 }
 
 func toReport(r streamgroup.Report) *pb.TrackingRequest {
-	report := &pb.TrackingReport{Number: r.Number, Members: make([]*pb.TrackingMember, len(r.Members))}
-	for i := range r.Members {
-		report.Members[i] = toMember(&r.Members[i])
-	}
+	report := &pb.TrackingReport{Number: r.Number, Members: xslices.Map(r.Members, toMember)}
 	return &pb.TrackingRequest{Request: &pb.TrackingRequest_Report{Report: report}}
 }
 

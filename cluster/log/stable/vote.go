@@ -3,6 +3,8 @@ package stable
 import (
 	"bytes"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // hashicorp/raft stores a vote by setting these keys, in this order.
@@ -32,10 +34,7 @@ func (b *VoteBuffer) Writes(group uint64, key, value []byte) []Pair {
 	defer b.mu.Unlock()
 	switch term, buffered := b.terms[group]; {
 	case bytes.Equal(key, []byte(keyVoteTerm)):
-		if b.terms == nil {
-			b.terms = make(map[uint64][]byte)
-		}
-		b.terms[group] = pair.Value
+		xmaps.Put(&b.terms, group, pair.Value)
 		return nil
 	case bytes.Equal(key, []byte(keyVoteCandidate)) && buffered:
 		delete(b.terms, group)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Rule is a firewall rule. It applies to the connections that the host From opens to the host To, and not to those opened the other way.
@@ -86,12 +88,9 @@ func newCircuit(from, addr string) *circuit {
 
 // rule returns the first rule that applies to a connection, or nil. The caller holds n.mu, as for all methods below.
 func (n *Network) rule(k *circuit, isNew bool) *Rule {
-	for _, r := range n.rules {
-		if r.From == k.from && r.To == k.to && (r.Port == "" || r.Port == k.port) && (isNew || !r.OnlyNew) {
-			return r
-		}
-	}
-	return nil
+	return xslices.Find(n.rules, func(r *Rule) bool {
+		return r.From == k.from && r.To == k.to && (r.Port == "" || r.Port == k.port) && (isNew || !r.OnlyNew)
+	})
 }
 
 func (n *Network) impairment(from, to string) Impairment {

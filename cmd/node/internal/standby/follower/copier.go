@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // copier runs the rounds of one epoch.
@@ -45,9 +46,7 @@ func newCopier(cfg *Config, claimed pair.State, space *spacePlan) *copier {
 		in: round.FrameReader{Memory: cfg.Memory.Account(budget.Receiving, "")}, memory: cfg.Memory.Account(budget.Caches, ""),
 		definitions: definitionCopy{store: cfg.Definitions, pair: claimed}, space: space, notEmpty: make(map[uint64]bool),
 	}
-	for _, part := range cfg.Parts {
-		c.parts = append(c.parts, part.Copy(claimed))
-	}
+	c.parts = xslices.Map(cfg.Parts, func(part round.Part) round.PartCopy { return part.Copy(claimed) })
 	return c
 }
 

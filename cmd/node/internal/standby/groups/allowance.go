@@ -3,6 +3,8 @@ package groups
 import (
 	"maps"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // alarmAllowance is how many bytes of messages a node may propose to groups that an alarm blocks, until their alarms clear. A round's
@@ -41,10 +43,7 @@ func (a *allowance) take(to destination, bytes uint64) bool {
 	if !a.open || bytes > a.left() {
 		return false
 	}
-	if a.spent == nil {
-		a.spent = make(map[destination]uint64)
-	}
-	a.spent[to] += bytes
+	xmaps.Put(&a.spent, to, a.spent[to]+bytes)
 	return true
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/broker/standby/round"
 	"github.com/warrenmq/warren/internal/lineage"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -83,11 +84,9 @@ func fromPoint(p *pb.StandbyPoint) lineage.Point {
 }
 
 func toPositions(list []round.QueuePosition) []*pb.StandbyPosition {
-	wire := make([]*pb.StandbyPosition, len(list))
-	for i, p := range list {
-		wire[i] = &pb.StandbyPosition{Queue: uint64(p.Queue), Next: p.Next, Scheduled: p.Scheduled, DeadLetter: p.DeadLetter, Rest: p.Rest}
-	}
-	return wire
+	return xslices.Map(list, func(p round.QueuePosition) *pb.StandbyPosition {
+		return &pb.StandbyPosition{Queue: uint64(p.Queue), Next: p.Next, Scheduled: p.Scheduled, DeadLetter: p.DeadLetter, Rest: p.Rest}
+	})
 }
 
 func appendPositions(list []round.QueuePosition, wire []*pb.StandbyPosition) []round.QueuePosition {

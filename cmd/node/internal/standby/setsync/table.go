@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/internal/varint"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // maxSelected limits the buckets of a Selection. A transfer that breaks off keeps the selections that it has completed.
@@ -35,12 +36,9 @@ type Table struct {
 
 // Add adds a number to a bucket's sum.
 func (t *Table) Add(bucket uint16, n uint64) {
-	if t.buckets == nil {
-		t.buckets = make(map[uint16]uint64)
-	}
 	t.sum += n
 	if sum := t.buckets[bucket] + n; sum != 0 {
-		t.buckets[bucket] = sum
+		xmaps.Put(&t.buckets, bucket, sum)
 	} else {
 		delete(t.buckets, bucket)
 	}

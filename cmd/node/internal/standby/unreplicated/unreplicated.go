@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/internal/lineage"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -290,10 +291,7 @@ func decode(r io.Reader, queues []queue.ID) (Copied, error) {
 	if h.Positions &^= hasHistory | intact; h.Positions > maxPositions {
 		return Copied{}, fmt.Errorf("%w: %d positions exceed the limit of %d", round.ErrMalformed, h.Positions, maxPositions)
 	}
-	wanted := make(map[queue.ID]bool, len(queues))
-	for _, id := range queues {
-		wanted[id] = true
-	}
+	wanted := xmaps.SetOf(queues)
 	copied := Copied{Positions: make(map[queue.ID]queue.Position), RecoveryPoint: time.UnixMilli(h.RecoveryPoint), NothingToSave: isIntact}
 	for range h.Positions {
 		var p position
