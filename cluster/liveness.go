@@ -117,11 +117,8 @@ func (l *Liveness) Ended(e leader.EdgeID) bool {
 
 // Gone reports whether a process has exited or is not alive according to Peers.
 func (l *Liveness) Gone(e leader.EdgeID) bool {
-	if e == l.Self {
-		return false
-	}
 	if e.Node == l.Self.Node {
-		return true
+		return e != l.Self
 	}
 	if l.Ended(e) {
 		return true

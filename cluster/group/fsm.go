@@ -194,16 +194,12 @@ func (f *fsm) settleBodiless(ctx context.Context, dropped bool) ([]queue.Command
 			return nil, err
 		}
 	}
-	type entry struct {
-		index    uint64
-		ordinals []uint32
-	}
 	for w := (window{next: 1, last: last}); (dropped || f.entries.Adopted()) && w.more(); {
-		var live []entry
+		var live []liveEntry
 		f.locked(func(s *queue.State) {
 			w.visit(s, func(index uint64, ordinals []uint32) {
 				if _, gone := lost[index]; !gone {
-					live = append(live, entry{index, slices.Clone(ordinals)})
+					live = append(live, liveEntry{index, slices.Clone(ordinals)})
 				}
 			})
 		})

@@ -96,8 +96,4 @@ func (g *Group) awaitCommands(ctx context.Context, commit uint64) error {
 }
 
 // AppliedBytes returns the size of the log entries that this replica has applied since it was opened.
-func (g *Group) AppliedBytes() int64 {
-	g.growth.mu.Lock()
-	defer g.growth.mu.Unlock()
-	return g.growth.end.bytes
-}
+func (g *Group) AppliedBytes() int64 { return g.growth.now().bytes }

@@ -102,24 +102,19 @@ func (l *bootstrapState) setRunning(attempt uint64, running bool) {
 	l.attempt, l.running = attempt, running
 }
 
-func (l *bootstrapState) clusterID() string {
+// current returns the stored state. A change replaces it, so the caller may read it without the lock.
+func (l *bootstrapState) current() *pb.MetaLedger {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.stored.GetClusterId()
+	return l.stored
 }
+
+func (l *bootstrapState) clusterID() string { return l.current().GetClusterId() }
 
 // forming reports whether this node is forming or has formed the cluster. It is false on a node that joins.
-func (l *bootstrapState) forming() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.stored.GetForming()
-}
+func (l *bootstrapState) forming() bool { return l.current().GetForming() }
 
-func (l *bootstrapState) promisedTo() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.stored.GetPromisedTo()
-}
+func (l *bootstrapState) promisedTo() string { return l.current().GetPromisedTo() }
 
 // status fills in the bootstrap fields of a status response.
 func (l *bootstrapState) status(s *pb.MetaStatusResponse) {
@@ -228,11 +223,7 @@ func (l *bootstrapState) beginStandalone(clusterID string) error {
 }
 
 // standalonePending reports whether a forced recovery has started but is not yet recorded in the log.
-func (l *bootstrapState) standalonePending() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.stored.GetAlone()
-}
+func (l *bootstrapState) standalonePending() bool { return l.current().GetAlone() }
 
 // finishStandalone notes that the forced recovery is in the log.
 func (l *bootstrapState) finishStandalone() error {
@@ -243,11 +234,7 @@ func (l *bootstrapState) finishStandalone() error {
 }
 
 // lost reports whether the node has lost its hard state and may still be a voter.
-func (l *bootstrapState) lost() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.stored.GetLost()
-}
+func (l *bootstrapState) lost() bool { return l.current().GetLost() }
 
 // clearLost records that a node that lost its hard state has been demoted to a non-voter, and so may take part in Raft again.
 func (l *bootstrapState) clearLost() error {

@@ -67,26 +67,23 @@ func (c census) unreadable(i int) bool {
 	return false
 }
 
-// uploader returns Segment.Uploader of file i, if it is offloaded in the newest state that a replica has reported.
-func (c census) uploader(i int) (uploader string) {
-	var applied uint64
+// newest returns the reply with the newest state, or nil if no replica has applied an entry.
+func (c census) newest() (newest *pb.SegmentInventoryReply) {
 	for _, reply := range c {
-		if reply.GetApplied() > applied {
-			uploader, applied = reply.Uploaders[uint32(i)], reply.Applied
+		if reply.GetApplied() > newest.GetApplied() {
+			newest = reply
 		}
 	}
-	return uploader
+	return newest
 }
 
+// uploader returns Segment.Uploader of file i, if it is offloaded in the newest state that a replica has reported.
+func (c census) uploader(i int) string { return c.newest().GetUploaders()[uint32(i)] }
+
 // explainsAbsence reports whether file i is offloaded or removed in the newest state that a replica has reported.
-func (c census) explainsAbsence(i int) (yes bool) {
-	var applied uint64
-	for _, reply := range c {
-		if reply.GetApplied() > applied {
-			yes, applied = reply.Uploaders[uint32(i)] != "" || slices.Contains(reply.Removed, uint32(i)), reply.Applied
-		}
-	}
-	return yes
+func (c census) explainsAbsence(i int) bool {
+	newest := c.newest()
+	return newest.GetUploaders()[uint32(i)] != "" || slices.Contains(newest.GetRemoved(), uint32(i))
 }
 
 // complete reports whether a node's replica is known to have all its files.

@@ -30,11 +30,11 @@ func (s *Store) IntactAside(ctx context.Context, id ID) (ReadFunc, error) {
 	}
 	if c != nil && !known.checked {
 		for _, base := range c.names {
-			_, err := verify(id, readFunc(s.asideReader(base)), nil)
+			_, err := verify(id, s.asideReader(base), nil)
 			if err == nil {
 				known.intact = base
 				break
-			} else if !isDamage(err) {
+			} else if !IsCorruptOrMissing(err) {
 				return nil, err
 			}
 		}
@@ -48,7 +48,7 @@ func (s *Store) IntactAside(ctx context.Context, id ID) (ReadFunc, error) {
 	read := s.asideReader(known.intact)
 	return func(p []byte, offset int64) error {
 		err := read(p, offset)
-		if isDamage(err) {
+		if IsCorruptOrMissing(err) {
 			s.DistrustAside(id)
 		}
 		return err

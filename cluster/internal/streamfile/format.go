@@ -152,9 +152,6 @@ func (x *index) find(seq uint64) int {
 	return sort.Search(x.blocks(), func(i int) bool { return x.block(i).Next > seq })
 }
 
-// readFunc fills p with a file's bytes at an offset.
-type readFunc func(p []byte, offset int64) error
-
 // readFull reads from a file. It reports a short file and an unreadable sector as corruption.
 func readFull(f io.ReaderAt, p []byte, offset int64) error {
 	n, err := f.ReadAt(p, offset)
@@ -175,7 +172,7 @@ func idInHeader(header []byte) ID {
 }
 
 // readIndex reads the header and the index, and checks that they belong to id.
-func readIndex(id ID, read readFunc) (*index, error) {
+func readIndex(id ID, read ReadFunc) (*index, error) {
 	header := make([]byte, headerBytes)
 	if err := read(header, 0); err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ func (s *Store) contentOf(id ID) (other ID, misnamed bool) {
 	if read(header, 0) != nil || idInHeader(header) == id {
 		return ID{}, false
 	}
-	if _, err := readIndex(idInHeader(header), readFunc(read)); err != nil {
+	if _, err := readIndex(idInHeader(header), read); err != nil {
 		return ID{}, false
 	}
 	return idInHeader(header), true

@@ -116,7 +116,7 @@ func (s *Store) Recheck(id ID, pace Pace) (changed bool, err error) {
 	}
 	s.mu.Unlock()
 	if changed && misnamed && s.Has(content) { // if the two are swapped, the other file has this one's messages
-		if failed := s.Verify(content, pace); !isDamage(failed) {
+		if failed := s.Verify(content, pace); !IsCorruptOrMissing(failed) {
 			err = errors.Join(err, failed)
 		}
 	}

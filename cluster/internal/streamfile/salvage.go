@@ -11,8 +11,6 @@ import (
 // ReadFunc fills p with the bytes of one copy of a file at an offset. It fails with ErrCorrupt or ErrMissing if they are unreadable.
 type ReadFunc func(p []byte, offset int64) error
 
-func isDamage(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrMissing) }
-
 // Condition reports whether the store has a copy of the file, and whether that copy is known to be corrupt. It does not use the disk.
 func (s *Store) Condition(id ID) (intact, corrupt bool) {
 	s.mu.Lock()
@@ -71,7 +69,7 @@ func collect(d *Download, copies []ReadFunc, known ...summary) (collected, error
 		headers = append(headers, header)
 	}
 	x, header, err := findIndex(d.id, copies, headers)
-	if isDamage(err) || (err == nil && header[len(magic)] == format2) {
+	if IsCorruptOrMissing(err) || (err == nil && header[len(magic)] == format2) {
 		if c, err := collectChunks(d, copies); err != nil || len(c.blocks) > 0 || x != nil {
 			return c, err
 		}
@@ -80,7 +78,7 @@ func collect(d *Download, copies []ReadFunc, known ...summary) (collected, error
 	var candidates []Block
 	if err == nil {
 		candidates = x.plausibleBlocks()
-	} else if isDamage(err) {
+	} else if IsCorruptOrMissing(err) {
 		candidates, err = unverifiedBlocks(d.id, copies, headers)
 	}
 	if err != nil {

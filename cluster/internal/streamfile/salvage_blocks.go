@@ -19,7 +19,7 @@ func findIndex(id ID, copies []ReadFunc, headers [][]byte) (x *index, header []b
 				copy(p, header)
 				return nil
 			})
-			if !isDamage(err) {
+			if !IsCorruptOrMissing(err) {
 				return x, header, err
 			}
 		}
@@ -42,7 +42,7 @@ func copyIntact(d *Download, candidates []Block, copies []ReadFunc) (intact []Bl
 			if err == nil {
 				_, err = b.appendChunks(nil, data, b.Next)
 			}
-			if isDamage(err) {
+			if IsCorruptOrMissing(err) {
 				continue
 			}
 			if err == nil {

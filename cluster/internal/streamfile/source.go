@@ -29,7 +29,7 @@ type Index struct{ index }
 
 // ReadIndex reads a file's header and index, and checks that they belong to id.
 func ReadIndex(id ID, read ReadFunc) (*Index, error) {
-	x, err := readIndex(id, readFunc(read))
+	x, err := readIndex(id, read)
 	if err != nil {
 		return nil, err
 	}

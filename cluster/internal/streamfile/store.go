@@ -127,10 +127,8 @@ func (s *Store) Close() {
 
 // Has reports whether the store has a durable copy of the file that is not known to be corrupt. It does not use the disk.
 func (s *Store) Has(id ID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f := s.catalog[id.Group][id]
-	return f != nil && !f.corrupt
+	intact, _ := s.Condition(id)
+	return intact
 }
 
 // List returns the files of a group in no particular order. It includes corrupt files and unfinished downloads, so an ID may appear twice.

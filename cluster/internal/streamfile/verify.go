@@ -62,7 +62,7 @@ func verifyFile(disk log.FS, name string, id ID) error {
 }
 
 // verify checks a whole file. After an error, intact is the offset of the first block that is not known to be intact.
-func verify(id ID, read readFunc, pace Pace) (intact int64, err error) {
+func verify(id ID, read ReadFunc, pace Pace) (intact int64, err error) {
 	x, err := readIndex(id, read)
 	if err != nil {
 		return 0, err

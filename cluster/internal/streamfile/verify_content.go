@@ -5,6 +5,6 @@ func VerifyBytes(id ID) int64 { return windowBytes + int64(id.Size)/(blockTarget
 
 // VerifyContent is like Store.Verify for a copy of a file that is elsewhere. It reads the header, the index, and then the rest in order.
 func VerifyContent(id ID, read ReadFunc, pace Pace) error {
-	_, err := verify(id, readFunc(read), pace)
+	_, err := verify(id, read, pace)
 	return err
 }

@@ -12,7 +12,7 @@ const windowBytes = 256 << 10
 
 // window buffers a pass over a file, so that each byte is read once.
 type window struct {
-	read readFunc
+	read ReadFunc
 	pace Pace
 	end  int64 // offset at which the pass ends
 
@@ -69,7 +69,7 @@ const probeBytes = 64 << 10
 // readOrZero fills p with the readable bytes of a copy, and with zeros in place of the others. It fails only with errors other than damage.
 func (read ReadFunc) readOrZero(p []byte, offset int64) error {
 	err := read(p, offset)
-	if !isDamage(err) {
+	if !IsCorruptOrMissing(err) {
 		return err
 	}
 	for _, at := range [...]int{0, len(p) / 2, len(p) - 1} {
@@ -77,7 +77,7 @@ func (read ReadFunc) readOrZero(p []byte, offset int64) error {
 			break
 		}
 		err = read(p[at:at+1], offset+int64(at))
-		if err != nil && !isDamage(err) {
+		if err != nil && !IsCorruptOrMissing(err) {
 			return err
 		}
 		if at == 0 && errors.Is(err, io.EOF) {
