@@ -83,7 +83,7 @@ func New(cfg Config) *Engine {
 	e.store = store.NewReader(e.log, e.loop)
 	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
 	e.trackerEnv.Trimmed, e.trackerEnv.Closing = e.logOvertaken, cfg.Closing
-	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Now: now, Filters: cfg.Filters}
+	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Shared: &e.trackerEnv, Now: now, Filters: cfg.Filters}
 	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router, Memory: cfg.Memory}
 	e.releaser = schedule.NewReleaser(e.loop, e.log, e.store, now, cfg.Releases, e.touched)
 	e.txs = txn.Manager{Loop: e.loop, Log: e.log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}

@@ -135,3 +135,34 @@ func TestAnUnreadableDeadLetterKeepsItsPlaceInARetryQueue(t *testing.T) {
 		want(r.t, "after the repair", stored, "cold", "after")
 	})
 }
+
+func TestAnUnreadableMessageHoldsBackOnlyItsQueueWithEveryDispatcher(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings queue.Settings
+		consumer leader.Consumer
+	}{
+		"plain":          {consumer: consumer(9)},
+		"priorities":     {queue.Settings{MaxPriority: 5}, consumer(9)},
+		"fair keys":      {fairByRoutingKey, consumer(9)},
+		"message groups": {queue.Settings{GroupKey: queue.GroupByRoutingKey}, consumer(9)},
+		"filter":         {consumer: leader.Consumer{Messages: 9, Bytes: 1 << 20, Filter: "color IS NULL"}},
+		"browser":        {consumer: leader.Consumer{Messages: 9, Bytes: 1 << 20, Browse: true, Start: from(leader.FromFirst)}},
+		"stream":         {queue.Settings{Stream: true}, reader(9, from(leader.FromFirst))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withUnreadable(t, func(r *rig, _ *coldLog) {
+				r.configure(c.settings)
+				must(r.t, r.engine.Configure(r.t.Context(), q1+1, queue.Settings{VHost: "other", Name: "q2"}))
+				r.publish("before", "cold", "after")
+				_, out := r.connect("a", subscription(1, c.consumer))
+				_, other := r.connect("b", leader.Subscribe{Sub: 1, Queue: q1 + 1, Consumer: consumer(9)})
+				time.Sleep(30 * time.Second)
+				r.sendTo(q1+1, plain("neighbor"))
+				want(r.t, "the other queue", other.take(), "1:subscribed <nil>", "1:neighbor")
+				want(r.t, "before the repair", out.take(), "1:subscribed <nil>", "1:before")
+				time.Sleep(time.Minute)
+				want(r.t, "after the repair", out.take(), "1:cold", "1:after")
+			})
+		})
+	}
+}

@@ -59,7 +59,7 @@ func (f *fair) keyOf(m *queue.Message) (id uint64, name []byte) {
 
 // prepare reads the messages that are new or have changed.
 func (f *fair) prepare() {
-	q, budget := f.q, scanBudget{scanMessages, scanBytes}
+	q, budget := f.q, newScanBudget(f.q, 1)
 	f.behind, f.unreadable = true, false
 	defer func() { q.msgs.ChargeIndex(int64(f.keys.bytes)) }()
 	for ; !f.changed.Empty() && !budget.spent(); f.changed.Take() {
@@ -85,7 +85,7 @@ func (f *fair) prepare() {
 		}
 		f.cursor = it.Seq
 	}
-	q.host.Schedule()
+	q.host.Continue()
 }
 
 // mayGrow reports whether the memory budget allows the scan to continue. If not, it schedules another attempt.
@@ -167,7 +167,7 @@ func (f *fair) get(c *Consumer) (d Delivery, _ outcome) {
 	}
 	if f.behind {
 		if q.stallBriefly(); !f.unreadable { // the index is empty now, so the scan needs no memory
-			q.host.Schedule()
+			q.host.Continue()
 		}
 		return d, tryAgain
 	}
@@ -208,7 +208,7 @@ func (f *fair) largestBacklogs(n int) []KeyBacklog { return f.keys.largest(n) }
 func (f *fair) noteChange(seq uint64) {
 	if seq <= f.cursor {
 		f.changed.Add(seq)
-		f.q.host.Schedule()
+		f.q.host.Continue()
 	}
 }
 
@@ -243,5 +243,5 @@ func (f *fair) Discarding(_ control.Fate, it queue.Item) {
 func (f *fair) Purged() {
 	f.keys.clear()
 	f.cursor, f.changed = 0, seqs.Set{}
-	f.q.host.Schedule()
+	f.q.host.Continue()
 }

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -122,6 +123,7 @@ func (f filtered) nextMatching(c *Consumer) (d Delivery, ok bool) {
 			}
 			selected, work := v.filter.Match(&d.Message)
 			v.work -= work
+			q.env.Shared.ChargeScan(0, work*(scanBytes/filter.PassWork)) // filter.PassWork costs as many steps as scanBytes
 			evaluated++
 			if selected {
 				admitted := q.reserved(it.Seq) && q.admit(c, &it, &d.Message)
@@ -157,6 +159,7 @@ func (f filtered) sortView(v *view) bool {
 				return
 			}
 			v.cursor = it.Seq
+			q.msgs.Afford(1) // counts the lookup, if steps are left
 			if !q.msgs.Taken(it.Seq) {
 				v.pending.Add(uint64(q.msgs.Order(it.Seq, it.Priority)))
 			}

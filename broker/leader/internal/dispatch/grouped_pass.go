@@ -23,7 +23,7 @@ func (g *grouped) serve() {
 	if !q.beginDelivery(false) { // pass false: with message groups, an uncommitted requeue blocks only its own key, not the whole queue
 		return
 	}
-	g.budget, g.now = scanBudget{scanMessages, scanBytes}, time.Now()
+	g.budget, g.now = newScanBudget(q, 1), time.Now()
 	if g.cursor >= g.horizon {
 		g.horizon = q.msgs.Next() - 1
 	}

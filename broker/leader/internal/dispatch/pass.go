@@ -9,6 +9,9 @@ const chunkBytes = 128 << 10
 // the ready messages yet, Serve leaves tracker.Queue.Stalled set, which protects them from length limits and short TTLs.
 func (q *Queue) Serve() {
 	q.msgs.Stalled, q.awaitsEdge, q.foundEmpty = false, false, false
+	if q.scanParts = 1; !q.env.Shared.HasSteps() {
+		q.scanParts = scarceScanParts
+	}
 	q.dispatcher.prepare()
 	if q.settings.Paused {
 		q.servePaused()

@@ -16,6 +16,7 @@ import (
 type Env struct {
 	Loop    *loop.Loop
 	Store   *store.Reader
+	Shared  *tracker.Env     // has the steps that the queues share
 	Now     func() time.Time // the cluster time
 	Filters *stats.Filters   // may be nil
 
@@ -37,6 +38,8 @@ type Host interface {
 	Reserve(seq uint64)
 	// Schedule requests another pass.
 	Schedule()
+	// Continue requests another pass for work that grows with a backlog.
+	Continue()
 	// ScheduleIn requests another pass within d.
 	ScheduleIn(d time.Duration)
 	// Unreadable reports that the next message for a consumer cannot be read.
@@ -58,6 +61,7 @@ type Queue struct {
 	filters    int  // number of consumers that have a filter
 	direct     int  // number of consumers that read from a replica
 	scanLag    scanLag
+	scanParts  int // 1, or scarceScanParts
 	run        runEstimate
 	limit      *rateLimit // nil if the delivery rate is not limited
 	awaitsEdge bool       // see AwaitsEdge
@@ -77,7 +81,7 @@ type Queue struct {
 
 // New returns a Queue without consumers. The caller keeps settings up to date, and must not hold the state's lock.
 func New(env *Env, host Host, id queue.ID, settings *queue.Settings, msgs *tracker.Queue) *Queue {
-	q := &Queue{env: env, host: host, id: id, settings: settings, msgs: msgs}
+	q := &Queue{env: env, host: host, id: id, settings: settings, msgs: msgs, scanParts: 1}
 	q.Reconfigure()
 	return q
 }

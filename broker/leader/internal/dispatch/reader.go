@@ -72,19 +72,23 @@ func (q *Queue) ServeBrowsers() {
 
 // feed delivers to n stream consumers or browsers, round robin, while they have credit. It reschedules q if work remains.
 func (q *Queue) feed(n int, next func() *Consumer) {
-	budget, unfinished := feedWork, false
+	budget, each, unfinished := feedWork/q.scanParts, chunkBytes/q.scanParts, false
 	for ; n > 0 && budget > 0; n-- {
-		work := q.read(next())
+		c := next()
+		work := q.read(c, each)
+		if c.filter != nil || c.Browse { // credit does not limit the messages that it skips
+			q.env.Shared.ChargeScan(work/filter.MessageWork, 0)
+		}
 		budget -= work
-		unfinished = unfinished || work >= chunkBytes
+		unfinished = unfinished || work >= each
 	}
 	if unfinished || budget <= 0 {
-		q.host.Schedule()
+		q.host.Continue()
 	}
 }
 
-// read sends c its next messages and returns the amount of work done.
-func (q *Queue) read(c *Consumer) (work int) {
+// read sends c its next messages until the work reaches limit, and returns the amount of work done.
+func (q *Queue) read(c *Consumer, limit int) (work int) {
 	if !c.HasCredit() || c.position >= q.msgs.Next() {
 		return 0
 	}
@@ -95,7 +99,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 	var items [feedAtOnce]queue.Item
 	var next []queue.Item
 	evaluated, skipped := 0, 0
-	for work < chunkBytes && c.HasCredit() && c.position < q.msgs.Next() {
+	for work < limit && c.HasCredit() && c.position < q.msgs.Next() {
 		if len(next) == 0 {
 			next = q.itemsAt(c, items[:0])
 			if len(next) == 0 {

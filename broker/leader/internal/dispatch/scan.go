@@ -15,10 +15,21 @@ import (
 const (
 	scanMessages = 4096
 	scanBytes    = 8 << 20
+	// scarceScanParts divides the limits of a pass that begins when the queues have used up their shared steps.
+	scarceScanParts = 64
 )
 
 // scanBudget is the unused part of scanMessages and scanBytes.
-type scanBudget struct{ messages, bytes int }
+type scanBudget struct {
+	shared          *tracker.Env
+	messages, bytes int
+}
+
+// newScanBudget returns one of the given number of equal parts of this pass's limits.
+func newScanBudget(q *Queue, parts int) scanBudget {
+	parts *= q.scanParts
+	return scanBudget{q.env.Shared, max(scanMessages/parts, 1), max(scanBytes/parts, 1)}
+}
 
 func (b *scanBudget) spent() bool { return b.messages <= 0 || b.bytes <= 0 }
 
@@ -26,6 +37,7 @@ func (b *scanBudget) spent() bool { return b.messages <= 0 || b.bytes <= 0 }
 func (b *scanBudget) skip(size int) {
 	b.messages--
 	b.bytes -= size
+	b.shared.ChargeScan(1, size)
 }
 
 // scanLag tracks how long a queue's scan has been incomplete. An incomplete scan may have missed messages for waiting consumers.
@@ -41,10 +53,10 @@ func (l *scanLag) beginPass() {
 	l.continues = false
 }
 
-// continueScan schedules another pass.
+// continueScan requests another pass, in turn with the other queues that work on a backlog.
 func (q *Queue) continueScan() {
 	q.stallBriefly()
-	q.host.Schedule()
+	q.host.Continue()
 }
 
 // stallBriefly records that a pass has ended early. A waiting consumer may want the unexamined messages, so the queue is marked as

@@ -115,7 +115,7 @@ func (v *view) check(msgs *tracker.Queue) {
 func (v *view) beginPass(q *Queue, parts int) {
 	v.check(q.msgs)
 	v.served, v.finished = q.views.passes, false
-	v.budget, v.work = scanBudget{scanMessages/parts + 1, scanBytes/parts + 1}, filter.PassWork/parts+1
+	v.budget, v.work = newScanBudget(q, parts), filter.PassWork/parts/q.scanParts+1
 	if v.cursor >= v.horizon {
 		v.horizon = q.msgs.Next() - 1
 	}

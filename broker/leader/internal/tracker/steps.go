@@ -46,6 +46,9 @@ func (q *Queue) spend(steps int) {
 // ChargeRead takes the steps for a message that was read from the log without being delivered.
 func (q *Queue) ChargeRead(bodyBytes int) { q.spend(readSteps + bodyBytes/bytesPerStep) }
 
+// ChargeScan takes the steps for a scan's messages and bytes from the shared allowance only, because a scan has its own limit per pass.
+func (e *Env) ChargeScan(messages, bytes int) { e.steps -= messages*readSteps + bytes/bytesPerStep }
+
 // mustYield reports whether this pass has used up its allowance. If so, it requests another pass.
 func (q *Queue) mustYield() bool {
 	if q.steps > 0 {
