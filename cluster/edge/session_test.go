@@ -82,7 +82,7 @@ func (l *local) lead(log leader.Log, cfg leader.Config) (stop func()) {
 	return func() { l.set(nil); cancel(); <-done }
 }
 
-func newEdge(t *testing.T, l *local) *Edge {
+func newEdge(t testing.TB, l *local) *Edge {
 	e := New(Config{
 		Self:    leader.EdgeID{Node: "self", Epoch: 1},
 		Session: queue.Session{Incarnation: 7, Epoch: 1},

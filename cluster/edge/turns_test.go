@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // pacedLog commits batches in order. It writes one batch in each period, and responds after a further delay.
@@ -56,7 +57,7 @@ type bulkImport struct {
 }
 
 // startImport starts no leader if period is 0.
-func startImport(t *testing.T, period, delay time.Duration, bulk bulkImport) *importRig {
+func startImport(t testing.TB, period, delay time.Duration, bulk bulkImport) *importRig {
 	l := new(local)
 	r := &importRig{log: &pacedLog{Log: transient.NewLog(1<<32, func([]queue.ID) {}), period: period, delay: delay}}
 	if period > 0 {
@@ -192,5 +193,33 @@ func TestUnusedTurnsDoNotStallASession(t *testing.T) {
 		if time.Sleep(10 * time.Millisecond); r.published.Load() == before {
 			t.Error("the publisher is still blocked")
 		}
+	})
+}
+
+// Each message of the import exceeds the memory budget, and its commit takes a second.
+func TestALargeMessageGetsItsTurnBeyondTheBudgetDuringAnImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const importers, size = 3, 1 << 20
+		r := startImport(t, time.Second, 0, bulkImport{})
+		r.edge.publishing = newPublishMemory(budget.New(1))
+		ctx, cancel := context.WithCancel(t.Context())
+		var importing sync.WaitGroup
+		for range importers {
+			importing.Go(func() {
+				for ctx.Err() == nil && r.confirm(ctx, 2, size) == nil {
+					r.published.Add(1)
+				}
+			})
+		}
+		time.Sleep(10*time.Second + time.Millisecond)
+		for size, most := range map[int]int64{10: 2, size: importers + 1} {
+			before := r.published.Load()
+			must(t, r.confirm(ctx, 1, size))
+			if passed := r.published.Load() - before; before == 0 || passed > most {
+				t.Errorf("a message of %d bytes has waited for %d others, after %d", size, passed, before)
+			}
+		}
+		cancel()
+		importing.Wait()
 	})
 }

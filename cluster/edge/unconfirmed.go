@@ -141,7 +141,7 @@ func (b *unconfirmedLimit) taken() int {
 // admit unblocks the waiting publishes that fit, in order. The caller holds mu.
 func (b *unconfirmedLimit) admit() {
 	var blocker *waiter // the smallest earlier waiter that stays
-	b.waiters.Remove(func(w *waiter) bool {
+	leaves := func(w *waiter) bool {
 		if (blocker == nil || b.mayPass(w.n, blocker)) && b.fits(w.n) {
 			b.used += w.n
 			b.pacing.granted += w.n
@@ -152,7 +152,12 @@ func (b *unconfirmedLimit) admit() {
 			blocker = w
 		}
 		return false
-	})
+	}
+	if b.reserving > 0 {
+		b.waiters.Remove(leaves)
+	} else { // no waiter may pass another
+		b.waiters.RemoveLeading(leaves)
+	}
 	switch p := &b.pacing; {
 	case blocker == nil:
 	case !p.holds():

@@ -39,16 +39,25 @@ func (q *Queue[K, W]) Any(f func(W) bool) bool {
 
 // Remove visits the waiters in order, and removes those for which leaves returns true. They count as served.
 func (q *Queue[K, W]) Remove(leaves func(W) bool) {
-	q.turns = slices.DeleteFunc(q.turns, func(t turn[K, W]) bool {
-		if !leaves(t.waiter) {
-			return false
-		}
-		q.served = max(q.served+t.bytes/int64(max(len(q.last), 1)), t.due-t.bytes)
-		if q.last[t.key] == t.due {
-			delete(q.last, t.key)
-		}
-		return true
-	})
+	q.turns = slices.DeleteFunc(q.turns, func(t turn[K, W]) bool { return q.serve(t, leaves) })
+}
+
+// RemoveLeading is like Remove, but stops at the first waiter that stays. Its cost does not depend on the later waiters.
+func (q *Queue[K, W]) RemoveLeading(leaves func(W) bool) {
+	for len(q.turns) > 0 && q.serve(q.turns[0], leaves) {
+		q.turns[0], q.turns = turn[K, W]{}, q.turns[1:]
+	}
+}
+
+func (q *Queue[K, W]) serve(t turn[K, W], leaves func(W) bool) bool {
+	if !leaves(t.waiter) {
+		return false
+	}
+	q.served = max(q.served+t.bytes/int64(max(len(q.last), 1)), t.due-t.bytes)
+	if q.last[t.key] == t.due {
+		delete(q.last, t.key)
+	}
+	return true
 }
 
 // KeepFirst puts later waiters behind the one that is first now.

@@ -31,3 +31,23 @@ func TestKeysGetEqualBytesWhateverTheirWaiters(t *testing.T) {
 		t.Errorf("the keys got %v", served)
 	}
 }
+
+func TestRemoveLeadingVisitsOnlyOneWaiterThatStays(t *testing.T) {
+	var q Queue[int, int]
+	for w := range 5000 {
+		q.Add(w%256, w, 1000)
+	}
+	for _, c := range []struct{ stays, visits int }{{0, 1}, {3, 4}, {3, 1}, {5000, 4997}, {5000, 0}} {
+		visits := 0
+		q.RemoveLeading(func(w int) bool {
+			visits++
+			return w != c.stays
+		})
+		if visits != c.visits {
+			t.Errorf("%d visits up to waiter %d, want %d", visits, c.stays, c.visits)
+		}
+	}
+	if len(q.last) != 0 {
+		t.Errorf("the empty queue remembers %d keys", len(q.last))
+	}
+}
