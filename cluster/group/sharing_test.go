@@ -52,10 +52,10 @@ func sendEndlessly(t *testing.T, from *process, to string) (stop func()) {
 				t.Error(err)
 				return
 			}
+			endTurn()
 			if err := from.host.cfg.SegmentRepair.Throttle(ctx, 64<<10); err != nil && ctx.Err() == nil {
 				t.Error(err)
 			}
-			endTurn()
 		}
 	})
 	return func() {
@@ -97,6 +97,30 @@ func TestASnapshotTakesTurnsWithAnEndlessOneOfAnotherGroup(t *testing.T) {
 		defer sendEndlessly(t, l, away)()
 		if took := await(t, "the rebuild", 45*time.Second, func() bool { return back.group.fsm.position() >= backlog }); took < 20*time.Second {
 			t.Errorf("the rebuild took only %v, so the other group has not had its turns", took)
+		}
+	})
+}
+
+// The other group's transfer may be one on which its majority depends.
+func TestAThrottledTransferDoesNotKeepTheTurnFromAnotherGroup(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const backlog = 300 // sending these takes 75 s
+		w := newWorld(t)
+		l, _, away := missBacklog(w, backlog)
+		back := w.start(away, three...)
+		time.Sleep(10 * time.Second)
+		other, began := l.host.cfg.Transport(theGroup+1).(transport), time.Now()
+		for range 100 {
+			endTurn, err := other.AwaitPayloadTurn(away)
+			must(t, err)
+			endTurn()
+		}
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the other group has waited %v for its turns", waited)
+		}
+		must(t, other.Close())
+		if took := await(t, "the rebuild", 2*time.Minute, func() bool { return back.group.fsm.position() >= backlog }); took < 50*time.Second {
+			t.Errorf("the rest of the throttled transfer took only %v", took)
 		}
 	})
 }

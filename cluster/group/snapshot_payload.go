@@ -32,7 +32,10 @@ type snapshotPayload struct {
 	storing chan struct{}
 }
 
-var _ optional.Resumer[peer.BodySink] = (*snapshotPayload)(nil)
+var (
+	_ optional.Resumer[peer.BodySink] = (*snapshotPayload)(nil)
+	_ optional.Pauser                 = (*snapshotPayload)(nil)
+)
 
 // liveEntry identifies a log entry and lists the ordinals of its unsettled messages.
 type liveEntry struct {
@@ -46,13 +49,22 @@ type liveEntry struct {
 // Send also skips a body that is already compacted although this replica has yet to apply the message's settlement. Waiting for that
 // settlement could deadlock, because the group may be unable to commit until the receiver has the snapshot.
 func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
+	return b.SendPausing(serverID, have, through, to, func() error { return nil })
+}
+
+// SendPausing implements optional.Pauser.
+func (b *snapshotPayload) SendPausing(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error,
+	pause func() error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
 	defer func() { g.holds.end(serverID, err == nil) }()
 	w := window{next: have + 1, last: through}
 	for w.more() {
 		for _, e := range g.fsm.liveIn(&w) {
-			if err := b.send(serverID, e, to); err != nil {
+			if err = b.send(serverID, e, to); err == nil {
+				err = pause()
+			}
+			if err != nil {
 				return 0, fmt.Errorf("send snapshot payload for entry %d: %w", e.index, err)
 			}
 		}

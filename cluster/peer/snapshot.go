@@ -137,6 +137,9 @@ type snapshotSender struct {
 	filled int
 	bodies int
 	bytes  int64
+
+	pauses bool // the bodies come from an optional.Pauser
+	owed   int  // the bytes that were sent, but have not passed the throttle
 }
 
 func (s *snapshotSender) send(r *raft.InstallSnapshotRequest, data io.Reader) error {
@@ -158,7 +161,13 @@ func (s *snapshotSender) send(r *raft.InstallSnapshotRequest, data io.Reader) er
 	}
 	var settledBy uint64
 	if b := s.t.bodies.Load(); b != nil {
-		if settledBy, err = (*b).Send(s.to, first.Have, r.LastLogIndex, s.body); err != nil {
+		if pauser, ok := (*b).(optional.Pauser); ok {
+			s.pauses = true
+			settledBy, err = pauser.SendPausing(s.to, first.Have, r.LastLogIndex, s.body, s.pause)
+		} else {
+			settledBy, err = (*b).Send(s.to, first.Have, r.LastLogIndex, s.body)
+		}
+		if s.pauses = false; err != nil {
 			return err
 		}
 		if err := s.flush(); err != nil {
@@ -207,11 +216,22 @@ func (s *snapshotSender) flush() error {
 	if s.chunk == nil {
 		return nil
 	}
-	if err := s.throttle(s.filled); err != nil {
-		return err
+	if s.owed += s.filled; !s.pauses {
+		if err := s.pause(); err != nil {
+			return err
+		}
 	}
 	err := s.stream.Send(s.chunk)
 	s.chunk, s.filled = nil, 0
+	return err
+}
+
+// pause passes the owed bytes through the throttle. It takes a chunk at a time, because the group may lose its majority meanwhile.
+func (s *snapshotSender) pause() (err error) {
+	for s.owed > 0 && err == nil {
+		n := min(s.owed, snapshotChunkBytes)
+		s.owed, err = s.owed-n, s.throttle(n)
+	}
 	return err
 }
 

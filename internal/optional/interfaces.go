@@ -44,6 +44,13 @@ type Resumer[Sink any] interface {
 	Resume(term uint64) Sink
 }
 
+// Pauser is a peer.Bodies that takes turns with other groups. A throttle must not delay it during its turn, because a majority may depend
+// on the next group's transfer.
+type Pauser interface {
+	// SendPausing is like Send, but the throttle waits in pause instead of in to.
+	SendPausing(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error, pause func() error) (uint64, error)
+}
+
 // VHostLease is an optional part of a core.Lease. Without it, a read also waits for the changes of other virtual hosts.
 type VHostLease interface {
 	AwaitVisibleIn(ctx context.Context, vhost string) error
