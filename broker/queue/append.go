@@ -38,6 +38,7 @@ type outcome struct {
 // publish appends a section's accepted messages to the queue. It records refused and duplicate messages in out.
 func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
+	q.added += s.Bytes
 	q.expireDeduplication(m)
 	checked := m.refusesMoved || q.deduplicates(m, s) || (!m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes))
 	if checked || s.Sequenced || (s.SubBatches && !q.mayBeStream()) {
@@ -71,7 +72,7 @@ func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	r := run{index: m.index, at: m.at, first: q.next, ordinal: l.section.First + i, count: count, live: count, bytes: clamp32(bytes)}
 	q.assignIDs(m, l, i, j, jobids.Queued, r.first)
 	q.next += uint64(count)
-	q.bytes, q.added = q.bytes+bytes, q.added+bytes
+	q.bytes += bytes
 	q.extend(r, q.extra(l, i, j).withOwner(l.owners.get(i), r.first))
 	if m.recordings != nil {
 		m.recordings.addRun(q, r)

@@ -75,7 +75,8 @@ func (q *Queue) Sealed() bool { return q.sealed }
 // NextSeq returns the sequence number for the next message. Sequence numbers start at 1.
 func (q *Queue) NextSeq() uint64 { return q.next }
 
-// AddedBytes returns the size of the messages that this replica has appended to q. Only the difference between two calls has a meaning.
+// AddedBytes returns the size of the messages that this replica has seen published to q, whether or not it has stored them. Only the
+// difference between two calls has a meaning.
 func AddedBytes(q *Queue) uint64 { return q.added }
 
 // markTo applies a Mark command.

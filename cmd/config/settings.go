@@ -381,7 +381,7 @@ func (s *Settings) resources() []Setting {
 		{Flag: "stall-timeout", Default: "60s", Value: duration(&c.StallTimeout, time.Second),
 			Meaning: "How long the disk can stall before the node exits. If a stall lasts longer than 1 second, the node transfers leadership to other nodes."},
 		{Flag: "snapshot-rate", Default: "128MiB", Value: size(&c.SnapshotRate),
-			Meaning: "Maximum bytes per second that this node sends in snapshots. Snapshots copy messages to new or lagging replicas. " +
+			Meaning: "Maximum bytes per second that this node sends in snapshots, on average. Snapshots copy messages to new or lagging replicas. " +
 				"The limit does not apply while a queue group has no majority without that replica."},
 		{Flag: "scrub-rate", Default: "4MiB", Value: rate(&c.ScrubRate),
 			Meaning: "Maximum bytes per second read by the daily scrub, which checks stored messages for corruption. 0 disables the scrub."},

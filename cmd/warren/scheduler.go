@@ -60,7 +60,7 @@ func (p *parallelism) tryFewer(used float64, spare bool) {
 	half := (p.cpus + 1) / 2
 	p.light++
 	switch {
-	case half == p.cpus || spare || used > calmLoad*float64(half):
+	case half == p.cpus || (spare && half == 1) || used > calmLoad*float64(half):
 		p.light = 0
 	case p.light == trialAfter:
 		p.cpus, p.calm, p.light = half, 0, 0

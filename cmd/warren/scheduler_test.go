@@ -57,6 +57,16 @@ func TestNodeTriesFewerCPUsIfOnlyRunQueueWaitsNeedThem(t *testing.T) {
 	}
 }
 
+func TestASpareCPUDoesNotKeepMoreThanTwo(t *testing.T) {
+	p := parallelism{cpus: 8, limit: 8}
+	for range 10 * trialAfter {
+		p.tryFewer(0.3, true)
+	}
+	if p.cpus != 2 {
+		t.Errorf("%d CPUs, want 2", p.cpus)
+	}
+}
+
 func TestNodeUsesAnExtraCPUWhileReadingFromDisk(t *testing.T) {
 	p := parallelism{cpus: 1, limit: 8}
 	p.observe(0.1, true)

@@ -129,7 +129,8 @@ func (m *Meter) Measure(ctx context.Context, _ *nodepb.GroupLoadsRequest) (*node
 
 // delayed completes the reading of a group with a backlog of entries, and returns the queues that only wait behind it.
 func (r *reading) delayed(ctx context.Context, before reading) ([]uint64, error) {
-	stored, err := byQueue(ctx, r.engine, func(f *leader.Figures) float64 { return float64(f.Bytes) })
+	const scheduledBytes = 64 << 10 // a high guess, because the statistics lack the sizes of scheduled messages
+	stored, err := byQueue(ctx, r.engine, func(f *leader.Figures) float64 { return float64(f.Bytes + f.DeadBytes + f.Scheduled*scheduledBytes) })
 	if err == nil {
 		r.added, err = byQueue(ctx, r.engine, func(f *leader.Figures) float64 { return float64(f.AddedBytes) })
 	}
@@ -137,8 +138,10 @@ func (r *reading) delayed(ctx context.Context, before reading) ([]uint64, error)
 		return nil, err
 	}
 	traffic := make(map[uint64]plan.Traffic)
-	for id, was := range before.messages {
-		traffic[id] = plan.Traffic{Messages: r.messages[id] - was, Added: r.added[id] - before.added[id], Stored: stored[id]}
+	for _, ids := range []map[uint64]float64{before.messages, r.added} {
+		for id := range ids {
+			traffic[id] = plan.Traffic{Messages: r.messages[id] - before.messages[id], Added: r.added[id] - before.added[id], Stored: stored[id]}
+		}
 	}
 	delayed := plan.Delayed(traffic)
 	return delayed[:min(len(delayed), reportedQueues)], nil

@@ -51,3 +51,11 @@ func TestADelayedQueueLeavesForAGroupWithoutABacklog(t *testing.T) {
 		}
 	}
 }
+
+func TestABusyQueueDoesNotMoveBehindAnImport(t *testing.T) {
+	busy := Group{ID: 1, Node: "a", Low: 0.75, High: 0.75, Queues: []Queue{{ID: 8, Load: 0.45, Fixed: true}, {ID: 9, Load: 0.3}}}
+	importing := Group{ID: 2, Node: "a", Low: 0.1, High: 0.1, LeastBacklogged: 1, MostBacklogged: 1}
+	if move, ok := Next([]Group{busy, importing, {ID: 3, Node: "a"}}); !ok || move.To != 3 {
+		t.Errorf("the move is %+v, want one to group 3", move)
+	}
+}

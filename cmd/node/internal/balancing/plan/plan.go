@@ -132,7 +132,7 @@ func (g *Group) worthMoving() []Queue {
 
 // consider reports whether moving q helps its node or its group.
 func consider(q Queue, from, to *Group, nodes map[string]nodeLoad, mean float64) (candidate, bool) {
-	if to == from || to.Closed || to.Replicas != from.Replicas || (to.High >= Quiet && to.High+q.Load > roomyGroup) {
+	if to == from || to.Closed || to.Replicas != from.Replicas || to.MostBacklogged >= busyGroup || (to.High >= Quiet && to.High+q.Load > roomyGroup) {
 		return candidate{}, false
 	}
 	if to.Node != from.Node {

@@ -22,11 +22,11 @@ func Burdens(group uint64, bytes map[uint64]float64) map[uint64]string {
 }
 
 // Separate moves a queue that burdens others to another group of its node. That group has no other queues, or only such ones. It has
-// fewer queues than the source even after the move, so the moves end.
+// fewer queues than the source even after the move, so the moves end. A saturated source waits, because the copy would not catch up.
 func Separate(groups []Group) (Move, bool) {
 	groups = slices.SortedFunc(slices.Values(groups), func(a, b Group) int { return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.ID, b.ID)) })
 	for _, from := range slices.Backward(groups) {
-		i := slices.IndexFunc(from.Burdens, func(m Move) bool { return m.Reason != "" })
+		i := slices.IndexFunc(from.Burdens, func(m Move) bool { return m.Reason != "" && from.LeastBacklogged < busyGroup })
 		for _, to := range groups {
 			if i >= 0 && to.Node == from.Node && to.Replicas == from.Replicas && !to.Closed && to.Count == len(to.Burdens) && to.Count+1 < from.Count {
 				return Move{from.Burdens[i].Queue, to.ID, from.Burdens[i].Reason}, true

@@ -25,6 +25,7 @@ func TestABurdenMovesOnlyAwayFromOtherQueues(t *testing.T) {
 		"to other burdens":      {[]Group{packed, {ID: 2, Node: "a", Count: 1, Burdens: fixed}}, 2},
 		"not to a quiet queue":  {[]Group{packed, {ID: 2, Node: "a", Count: 1}}, 0},
 		"not to unfit groups":   {[]Group{packed, {ID: 2, Node: "b"}, {ID: 3, Node: "a", Closed: true}, {ID: 4, Node: "a", Replicas: Replicas{1, 1}}}, 0},
+		"not during its import": {[]Group{{ID: 1, Node: "a", Count: 20, Burdens: burden, LeastBacklogged: 0.9}, {ID: 2, Node: "a"}}, 0},
 		"not if it is alone":    {[]Group{{ID: 1, Node: "a", Count: 1, Burdens: burden}, {ID: 2, Node: "a"}}, 0},
 		"not if it must stay":   {[]Group{{ID: 1, Node: "a", Count: 20, Burdens: fixed}, {ID: 2, Node: "a"}}, 0},
 	} {
