@@ -67,7 +67,7 @@ func (s *Session) afterAttend(err error) error {
 
 // admit runs the checks that follow routing.
 func (s *Session) admit(ctx context.Context, p *Publication) error {
-	if s.c.jobs.used.Load() && !s.c.mover {
+	if (s.c.jobs.used.Load() || s.c.b.jobs.used.Load()) && !s.c.mover {
 		if err := s.checkSettledJobs(ctx, p); err != nil {
 			return err
 		}

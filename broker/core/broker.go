@@ -30,6 +30,7 @@ type Broker struct {
 	channels   channelCounts
 	consumers  consumerIndex
 	publishers publisherIndex
+	jobs       jobSettlements
 	revoked    *changeSet  // users whose permissions have changed
 	orphans    chan string // IDs of closed connections whose exclusive queues could not be deleted yet
 

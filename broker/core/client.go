@@ -95,7 +95,7 @@ type Client struct {
 	reading            atomic.Bool // the client's goroutine is in a socket read
 	dirty              atomic.Bool // the client has been active since its statistics were last sampled
 	flow               flow
-	jobs               jobSettlements
+	jobs               clientJobs
 	permissionsChanged atomic.Bool
 	settingsChanged    atomic.Bool
 	woken              atomic.Bool

@@ -289,7 +289,7 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink c
 	noAck := k.NoAck && k.localFilter == nil
 	var jobs *jobSubscription
 	if !noAck && !k.Browse && k.Type != stats.Stream {
-		jobs = &jobSubscription{Sink: sink, jobs: &c.jobs, queue: k.Queue.ID}
+		jobs = &jobSubscription{Sink: sink, client: c, queue: k.Queue.ID}
 		sink = jobs
 	}
 	opened, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{

@@ -1,7 +1,10 @@
 package core
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,41 +13,54 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/internal/broker/consume"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // In a queue with unique jobs, a message holds its ID until its settlement is committed. Settlements and publishes take separate paths to
 // the queue, and acknowledgements are gathered on theirs. A worker that acknowledges a job and publishes it again would therefore see its
-// publish confirmed and dropped. To prevent that, a publish waits for the connection's earlier settlements in its target queues.
+// publish confirmed and dropped. To prevent that, a publish waits for the earlier settlements in its target queues, whichever connection
+// of the node has made them. Settlements that arrive after the publish do not delay it, so pipelined publishes share one wait.
 
-// jobSettlements tracks a connection's settlements of unique jobs that may be uncommitted. Any goroutine may use it.
-type jobSettlements struct {
+// clientJobs is a connection's part of that.
+type clientJobs struct {
 	used     atomic.Bool // the connection has received a unique job
 	timedOut time.Time   // when a publish last timed out; see backlogTime. Only the client's goroutine uses it
+}
 
-	mu      sync.Mutex
-	pending map[queue.ID]map[consume.Subscription]uint64 // the value of clock at each subscription's latest settlement
+// jobSettlements tracks a node's settlements of unique jobs that may be uncommitted. Any goroutine may use it.
+type jobSettlements struct {
+	used atomic.Bool // there has been such a settlement
+
+	mu      sync.RWMutex
+	pending map[queue.ID]map[*jobSubscription]settlementSpan
 	clock   uint64
 	pruneAt uint64 // the value of clock at which committed settlements are removed next
 }
 
+// settlementSpan describes the settlements of a subscription that may be uncommitted.
+type settlementSpan struct {
+	since time.Time // none of them is older
+	last  uint64    // the value of clock at the latest one
+}
+
 // pruneJobsAfter is the least number of settlements between two searches for committed ones. Each get has a subscription of its own, so
-// the records of a connection that never publishes would otherwise grow without limit.
+// the records of a queue that gets no publishes would otherwise grow without limit.
 const pruneJobsAfter = 256
 
-// note records that sub has just settled messages of queue q.
-func (t *jobSettlements) note(q queue.ID, sub consume.Subscription) {
+// note records that sub has just settled messages.
+func (t *jobSettlements) note(sub *jobSubscription) {
 	t.mu.Lock()
 	if t.pending == nil {
-		t.pending, t.pruneAt = make(map[queue.ID]map[consume.Subscription]uint64), pruneJobsAfter
+		t.pending, t.pruneAt = make(map[queue.ID]map[*jobSubscription]settlementSpan), pruneJobsAfter
+		t.used.Store(true)
 	}
-	if t.pending[q] == nil {
-		t.pending[q] = make(map[consume.Subscription]uint64)
-	}
+	subs := t.pending[sub.queue]
 	t.clock++
-	t.pending[q][sub] = t.clock
+	xmaps.Put(&subs, sub, settlementSpan{cmp.Or(subs[sub].since, time.Now()), t.clock})
+	t.pending[sub.queue] = subs
 	var all []pendingJobs
 	if t.clock >= t.pruneAt {
-		all = t.all()
+		all = t.list(slices.Collect(maps.Keys(t.pending)), time.Now())
 		t.pruneAt = t.clock + uint64(max(pruneJobsAfter, len(all)))
 	}
 	t.mu.Unlock()
@@ -54,83 +70,71 @@ func (t *jobSettlements) note(q queue.ID, sub consume.Subscription) {
 	ended, end := context.WithCancel(context.Background())
 	end()
 	for _, p := range all {
-		if p.sub.Settled(ended) == nil {
-			t.forget(p)
-		}
+		_ = t.await(ended, p) // an error means that the record is still needed
 	}
 }
 
 // pendingJobs is one record of jobSettlements.pending.
 type pendingJobs struct {
-	queue queue.ID
-	sub   consume.Subscription
-	at    uint64
+	sub  *jobSubscription
+	last uint64
 }
 
-// appendPending appends the records of one queue. The caller holds mu.
-func (t *jobSettlements) appendPending(list []pendingJobs, q queue.ID) []pendingJobs {
-	for sub, at := range t.pending[q] {
-		list = append(list, pendingJobs{q, sub, at})
-	}
-	return list
-}
-
-// all lists the records of all queues. The caller holds mu.
-func (t *jobSettlements) all() (list []pendingJobs) {
-	for q := range t.pending {
-		list = t.appendPending(list, q)
-	}
-	return list
-}
-
-// forget removes a record whose settlements are committed, unless its subscription has settled again since.
-func (t *jobSettlements) forget(p pendingJobs) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if subs := t.pending[p.queue]; subs[p.sub] == p.at {
-		if delete(subs, p.sub); len(subs) == 0 {
-			delete(t.pending, p.queue)
+// list returns the records of some queues that may have a settlement from the given time or earlier. The caller holds mu.
+func (t *jobSettlements) list(queues []queue.ID, by time.Time) (list []pendingJobs) {
+	for _, q := range queues {
+		for sub, span := range t.pending[q] {
+			if !span.since.After(by) {
+				list = append(list, pendingJobs{sub, span.last})
+			}
 		}
 	}
-}
-
-// pendingFor lists the records that a routed message must wait for. The targets of a delayed message are not known yet, so that is all.
-func (t *jobSettlements) pendingFor(to *routing.Result) (list []pendingJobs) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if len(to.Delayed) > 0 {
-		return t.all()
-	}
-	for i := 0; i < len(to.Queues) && len(t.pending) > 0; i++ {
-		list = t.appendPending(list, to.Queues[i])
-	}
 	return list
 }
 
-// await waits until the settlements are committed.
-func (t *jobSettlements) await(ctx context.Context, list []pendingJobs) error {
+// pendingFor lists the records that a routed message must wait for, given the time by which it was sent. The targets of a delayed message
+// are not known yet, so those are all records of its virtual host.
+func (t *jobSettlements) pendingFor(vhost string, to *routing.Result, sent time.Time) []pendingJobs {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if len(to.Delayed) == 0 {
+		return t.list(to.Queues, sent)
+	}
+	return slices.DeleteFunc(t.list(slices.Collect(maps.Keys(t.pending)), sent), func(p pendingJobs) bool { return p.sub.client.Info.VHost != vhost })
+}
+
+// await waits until the settlements are committed. It removes their records, unless a subscription has settled again since.
+func (t *jobSettlements) await(ctx context.Context, list ...pendingJobs) error {
+	began := time.Now()
 	for _, p := range list {
 		if err := p.sub.Settled(ctx); err != nil {
 			return err
 		}
-		t.forget(p)
+		t.mu.Lock()
+		subs := t.pending[p.sub.queue]
+		if span := subs[p.sub]; span.last > p.last {
+			subs[p.sub] = settlementSpan{began, span.last}
+		} else if delete(subs, p.sub); len(subs) == 0 {
+			delete(t.pending, p.sub.queue)
+		}
+		t.mu.Unlock()
 	}
 	return nil
 }
 
-// jobSubscription reports a subscription's settlements of unique jobs to its connection. Like watchedSubscription, it sits between the
+// jobSubscription reports a subscription's settlements of unique jobs to its node. Like watchedSubscription, it sits between the
 // subscription and the front end in both directions. For a get, it has no Sink.
 type jobSubscription struct {
 	consume.Subscription
 	consume.Sink
-	jobs   *jobSettlements
+	client *Client
 	queue  queue.ID
 	unique atomic.Bool
 }
 
 func (j *jobSubscription) received(d *leader.Delivery) {
 	if d.UniqueJob && !j.unique.Swap(true) {
-		j.jobs.used.Store(true)
+		j.client.jobs.used.Store(true)
 	}
 }
 
@@ -154,7 +158,7 @@ func (j *jobSubscription) Modify(outcome leader.Outcome, seq uint64, m leader.Mo
 // settled also notes a requeue, which removes a message that has reached its delivery limit.
 func (j *jobSubscription) settled(outcome leader.Outcome) {
 	if j.unique.Load() && outcome != leader.Unseen {
-		j.jobs.note(j.queue, j.Subscription)
+		j.client.b.jobs.note(j)
 	}
 }
 
@@ -163,24 +167,28 @@ func (j *jobSubscription) unwrap() Subscription { return j.Subscription }
 // record does nothing, because a transaction's settlements are applied before its commit returns.
 func (*jobSubscription) record(leader.Outcome, []queue.Range) {}
 
-// watchFetchedJob makes the settlement of a unique job from a get count for the connection's later publishes.
+// watchFetchedJob makes the settlement of a unique job from a get count for the node's later publishes.
 func (c *Client) watchFetchedJob(f *Fetched) {
 	if f.Delivery.UniqueJob && f.Subscription != nil {
-		j := &jobSubscription{Subscription: completeSubscription(f.Subscription), jobs: &c.jobs, queue: f.Queue.ID}
+		j := &jobSubscription{Subscription: completeSubscription(f.Subscription), client: c, queue: f.Queue.ID}
 		j.received(&f.Delivery)
 		f.Subscription = j
 	}
 }
 
-// checkSettledJobs delays a publish until the connection's settlements of unique jobs in its target queues are committed. A publish that
+// checkSettledJobs delays a publish until the node's earlier settlements of unique jobs in its target queues are committed. A publish that
 // can report a failure waits for at most PublishTimeout.
 func (s *Session) checkSettledJobs(ctx context.Context, p *Publication) error {
 	c, w := s.c, p.Waiter
 	if w != nil && w.waits[settledJobsCheck] != nil {
 		return w.waits[settledJobsCheck].err
 	}
-	c.flushSettlements()
-	pending := c.jobs.pendingFor(&p.Route)
+	sent := c.requestTime()
+	if c.jobs.used.Load() { // the connection's own settlements may be recorded only now
+		c.flushSettlements()
+		sent = time.Now()
+	}
+	pending := c.b.jobs.pendingFor(c.Info.VHost, &p.Route, sent)
 	if len(pending) == 0 {
 		return nil
 	}
@@ -201,7 +209,7 @@ func (s *Session) checkSettledJobs(ctx context.Context, p *Publication) error {
 			ctx, cancel = context.WithDeadline(ctx, deadline)
 			defer cancel()
 		}
-		if err := c.jobs.await(ctx, pending); err != nil {
+		if err := c.b.jobs.await(ctx, pending...); err != nil {
 			if w == nil && deadline.After(began) {
 				c.jobs.timedOut = time.Now()
 			}
@@ -214,7 +222,7 @@ func (s *Session) checkSettledJobs(ctx context.Context, p *Publication) error {
 // awaitSettledJobs is checkSettledJobs for a transaction, whose messages may have been routed before the settlements. Any goroutine may
 // call it. An error aborts the commit.
 func (c *Client) awaitSettledJobs(ctx context.Context, messages []Publication) error {
-	if !c.jobs.used.Load() {
+	if !c.b.jobs.used.Load() {
 		return nil
 	}
 	if timeout := c.cfg.PublishTimeout; timeout > 0 {
@@ -222,8 +230,9 @@ func (c *Client) awaitSettledJobs(ctx context.Context, messages []Publication) e
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
+	began := time.Now()
 	for i := range messages {
-		if err := c.jobs.await(ctx, c.jobs.pendingFor(&messages[i].Route)); err != nil {
+		if err := c.b.jobs.await(ctx, c.b.jobs.pendingFor(c.Info.VHost, &messages[i].Route, began)...); err != nil {
 			return txAborted("timed out waiting for acknowledgements that were sent before it", err)
 		}
 	}
@@ -234,7 +243,7 @@ func (c *Client) awaitSettledJobs(ctx context.Context, messages []Publication) e
 type unsettledJobsError struct{ cause error }
 
 func (e unsettledJobsError) Error() string {
-	return "the queue has not committed the connection's earlier acknowledgements, and might drop the message as a duplicate: " + e.cause.Error()
+	return "the queue has not committed earlier acknowledgements, and might drop the message as a duplicate: " + e.cause.Error()
 }
 
 func (e unsettledJobsError) Unwrap() []error { return []error{ErrNoLease, e.cause} }
