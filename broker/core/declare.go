@@ -241,7 +241,7 @@ func prepareQueueArguments(t *topology.Topology, q, existing *topology.Queue) er
 	}
 	q.Arguments = arguments.Queue.Canonical(q.Arguments, stored)
 	if err := arguments.CheckQueue(q, stored); err != nil || existing != nil {
-		return err
+		return cmp.Or(err, arguments.CheckScopeLevel(t, q, stored))
 	}
 	return cmp.Or(arguments.CheckRetries(t, q), arguments.CheckJobs(t, q))
 }

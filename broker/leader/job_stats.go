@@ -8,6 +8,8 @@ import (
 // JobStats are the statistics of a queue with unique jobs, a limit on unacknowledged messages, or a fair key.
 type JobStats struct {
 	Unique bool `json:",omitempty"`
+	// DropsRunning means that the scope queued has recently dropped a copy of a job that a consumer held.
+	DropsRunning bool `json:",omitempty"`
 
 	MaxUnacked uint32 `json:",omitempty"`
 	// AtLimit means that only MaxUnacked keeps a ready message from a consumer that has credit.
@@ -38,6 +40,7 @@ func newJobStats(s *queue.Settings) *JobStats {
 // addJobStats completes the statistics of a queue that has JobStats.
 func (q *queueRuntime) addJobStats(f *Figures, d dispatch.Stats) {
 	j := f.Jobs
+	j.DropsRunning = q.drops.Recent()
 	j.FairKeys, j.Unscanned, j.ShortOfMemory = d.FairKeys, d.Unscanned, d.ShortOfMemory
 	j.AtLimit = f.Starved && !q.settings.Paused && q.dispatch.AtUnackedLimit() && q.dispatch.Next() != nil
 	if j.MaxUnacked > 0 { // other queues count an acknowledged message until the commit, but here its slot may be taken already

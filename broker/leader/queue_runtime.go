@@ -26,6 +26,7 @@ type queueRuntime struct {
 	lifecycle
 	relocation
 	direct       directConsumers
+	drops        *tracker.Drops
 	drains       []pendingDrain
 	settling     []longSettlement
 	reservations []*reservation
@@ -72,6 +73,7 @@ func (q *queueRuntime) start() {
 func (q *queueRuntime) sync(sq *queue.Queue) {
 	q.msgs.Sync(sq)
 	q.deadLetters.Sync(sq)
+	q.drops = q.drops.Sync(q.msgs, sq)
 	q.partlyLoaded = schedule.PartlyLoaded(sq)
 }
 

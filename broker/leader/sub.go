@@ -2,6 +2,7 @@ package leader
 
 import (
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -55,8 +56,8 @@ func (s Start) position(sq *queue.Queue) uint64 {
 func (s *sub) deliveryOf(d *dispatch.Delivery) Delivery {
 	settings := &s.q.settings
 	return Delivery{
-		Seq: d.Seq, Redelivered: d.Redelivered, UniqueJob: settings.UniqueJobs, UnackedLimited: settings.MaxUnacked > 0,
-		Returned: d.Returned, Failed: d.Failed, Message: d.Message,
+		Seq: d.Seq, Redelivered: d.Redelivered, UniqueJob: settings.UniqueJobs && !settings.WhileWaiting,
+		UnackedLimited: settings.MaxUnacked > 0, Returned: d.Returned, Failed: d.Failed, Message: d.Message,
 	}
 }
 
@@ -86,6 +87,7 @@ func (s *sub) Send() bool {
 	if s.isPresettled(list) {
 		s.sendPresettled(Deliveries{Sub: s.id, List: list})
 	} else {
+		s.startJobs(list...)
 		s.deliver(Deliveries{Sub: s.id, List: list})
 	}
 	return true
@@ -114,6 +116,7 @@ func (s *sub) SendGot(d dispatch.Delivery, noAck bool) bool {
 	got := Got{Sub: s.id, OK: true, Delivery: s.deliveryOf(&d), Remaining: s.q.msgs.ReadyCount()}
 	s.count([]Delivery{got.Delivery}, stats.Get, stats.GetNoAck, noAck)
 	s.spend(got.Delivery.Cost())
+	s.startJobs(got.Delivery)
 	s.deliver(got)
 	s.endReservation()
 	return true
@@ -162,9 +165,21 @@ func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) 
 func (s *sub) awaitsCommit() bool { return s.NoAck || s.deferred > 0 || s.q.awaitsCommit() }
 
 // awaitsCommit reports whether all deliveries of the queue must wait for a commit. In a reject-publish queue, they wait for the
-// unacknowledged totals to commit, so that later publishes see the freed capacity.
+// unacknowledged totals to commit, so that later publishes see the freed capacity. See also queue.StartJobs.
 func (q *queueRuntime) awaitsCommit() bool {
-	return q.msgs.ReportsUnacked() || q.dispatch.AwaitsCommit() || q.releasing()
+	return q.msgs.ReportsUnacked() || q.dispatch.AwaitsCommit() || q.releasing() || q.settings.WhileWaiting
+}
+
+// startJobs adds the command that frees the IDs of deliveries, if the queue takes an ID only while its job waits.
+func (s *sub) startJobs(list ...Delivery) {
+	if s.NoAck || !s.q.settings.WhileWaiting {
+		return
+	}
+	start := queue.StartJobs{Queue: s.q.id}
+	for i := range list {
+		start.Ranges = seqs.Append(start.Ranges, list[i].Seq)
+	}
+	s.q.e.control.Submit(start, nil)
 }
 
 // deliver sends an event with deliveries, now or after the next commit.

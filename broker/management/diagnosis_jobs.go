@@ -24,8 +24,8 @@ func (all backlogs) idsByGroup() idsByGroup {
 
 // jobSymptoms holds the signs that a setting for job queues may hold a queue back, even if its consumers acknowledge messages.
 type jobSymptoms struct {
-	group, ids                                  uint64 // ids includes those of deduplication windows
-	unique, atLimit, unfair, grouped, shortened bool
+	group, ids                                                uint64 // ids includes those of deduplication windows
+	unique, dropsRunning, atLimit, unfair, grouped, shortened bool
 }
 
 func jobSymptomsOf(group uint64, f *leader.Figures) jobSymptoms {
@@ -33,7 +33,7 @@ func jobSymptomsOf(group uint64, f *leader.Figures) jobSymptoms {
 	if j := f.Jobs; j != nil {
 		s.atLimit = j.MaxUnacked > 0 && f.Unacked >= uint64(j.MaxUnacked)
 		s.unfair = j.ShortOfMemory || (j.FairKey != "" && f.Unacked >= doctor.ManyHeld)
-		s.unique = j.Unique
+		s.unique, s.dropsRunning = j.Unique, j.DropsRunning
 	}
 	return s
 }
@@ -60,7 +60,7 @@ func jobFacts(t *topology.Topology, def *topology.Queue, q *observe.Queue, group
 	if j == nil {
 		return f
 	}
-	f.MaxUnacked, f.AtLimit = uint64(j.MaxUnacked), j.AtLimit
+	f.MaxUnacked, f.AtLimit, f.DropsRunning = uint64(j.MaxUnacked), j.AtLimit, j.DropsRunning
 	f.Fair, f.ShortOfMemory, f.Unscanned = j.FairKey != "", j.ShortOfMemory, j.Unscanned
 	if j.Unique {
 		f.IDs, f.GroupIDs, f.Duplicates = q.DeduplicationIDs, groupIDs[def.Group], q.DuplicatesSinceRemoval

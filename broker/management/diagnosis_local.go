@@ -98,6 +98,9 @@ func (s *stuckAPI) suspects(
 	for _, values := range append(jobSuspects(all, groupIDs), consumed, unconsumed, growth, letters) {
 		add(s.withoutStreams(values))
 	}
+	// The queues beyond this limit are not unchecked, because a note does not affect the verdict.
+	noted, _ := s.worstQueues(all.values(func(b *backlog) (uint64, bool) { return 1, b.jobs.dropsRunning }), req)
+	ids = append(ids, noted...)
 	looping = make(map[queue.ID]uint64)
 	rates := s.withoutStreams(s.observer.Rates(ctx, columnOf(stats.QueueSchema, "redeliver")))
 	redelivering := s.largest(rates, req.VHosts, len(rates))
@@ -256,7 +259,7 @@ func scanBacklogs(ctx context.Context, o Observer) backlogs {
 	var mu sync.Mutex // an engine may still call the function after ctx has ended
 	var list backlogs
 	o.Values(ctx, false, func(group uint64, f *leader.Figures) float64 {
-		if f.Ready+f.Unacked+f.DeadLetters+f.DeduplicationIDs > 0 || f.Copying {
+		if f.Ready+f.Unacked+f.DeadLetters+f.DeduplicationIDs > 0 || f.Copying || (f.Jobs != nil && f.Jobs.DropsRunning) {
 			mu.Lock()
 			defer mu.Unlock()
 			list = append(list, backlog{f.Queue, f.Ready, f.Unacked, f.DeadLetters, f.Consumers > 0, f.Copying, jobSymptomsOf(group, f)})

@@ -167,6 +167,36 @@ func TestDoctorNamesTheJobSettingsThatHoldQueuesBack(t *testing.T) {
 	})
 }
 
+func TestDoctorNotesTheQueuesThatDropCopiesOfRunningJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLedWorld(t)
+		waiting := topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "waiting"}
+		for q, id := range map[*topology.Queue]string{w.jobQueue("retry", uniqueJobs): "a", w.jobQueue("ready", uniqueJobs): "b", w.jobQueue("waiting", waiting): "a"} {
+			w.publishJobs(q, "a", "b")
+			sub := w.consume(q, 1)
+			time.Sleep(time.Second)
+			w.publishJobs(q, id, id)
+			w.request(q, leader.Settle{Sub: sub, Queue: q.ID, Answer: leader.Ack, Spans: []leader.Span{{First: 1, Last: 1}}})
+			w.request(q, leader.Get{Sub: 99 + sub, Queue: q.ID, NoAck: true}) // the note must outlast the queue's messages
+		}
+		noted := func() (notes []string) {
+			var report doctor.Report
+			if _, body := w.do("GET /api/warren/stuck"); json.Unmarshal([]byte(body), &report) != nil {
+				t.Fatal(body)
+			}
+			return slices.DeleteFunc(report.Notes, func(n string) bool { return !strings.Contains(n, "running job") })
+		}
+		time.Sleep(2 * time.Second)
+		if notes := noted(); len(notes) != 1 || !strings.Contains(notes[0], `"retry"`) {
+			t.Errorf("the notes are %q", notes)
+		}
+		time.Sleep(time.Hour)
+		if notes := noted(); len(notes) > 0 {
+			t.Errorf("after an hour, the notes are %q", notes)
+		}
+	})
+}
+
 // Scheduled jobs hold IDs without being a backlog, and the windows of other queues count toward the limit of their queue group.
 func TestDoctorCountsTheIDsOfAQueueGroup(t *testing.T) {
 	w := newWorld(t)

@@ -64,7 +64,7 @@ func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 // deduplicationJSON holds the effective deduplication settings of a queue or exchange.
 type deduplicationJSON struct {
 	State  string `json:"state"`           // "on", or "needs_opt_in" if the argument predates cluster level 3 and a policy must enable it
-	Scope  string `json:"scope,omitempty"` // "window", or "queued", which has no TTL and no Size
+	Scope  string `json:"scope,omitempty"` // "window", or "queued" or "waiting", which have no TTL and no Size
 	TTL    uint32 `json:"ttl,omitempty"`   // ms
 	Size   uint32 `json:"size,omitempty"`
 	Header string `json:"header,omitempty"`
@@ -85,8 +85,10 @@ func showDeduplication(d queue.Deduplication, awaitsOptIn bool) *deduplicationJS
 func queueDeduplication(t *topology.Topology, q *topology.Queue) *deduplicationJSON {
 	d := t.Deduplication(q)
 	j := showDeduplication(d, t.AwaitsOptIn(q))
-	if d.Enabled() && t.Settings(q).UniqueJobs {
-		j.Scope, j.TTL, j.Size = "queued", 0, 0
+	if s := t.Settings(q); d.Enabled() && s.UniqueJobs {
+		if j.Scope, j.TTL, j.Size = "queued", 0, 0; s.WhileWaiting {
+			j.Scope = "waiting"
+		}
 	}
 	return j
 }

@@ -2,8 +2,7 @@ package observe
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// duplicates holds the counters of a queue with unique jobs from the sample in which a message last left it. Dropping a duplicate does not
-// count as a change of the queue, so it causes no sample.
+// duplicates holds the counters of a queue with unique jobs from the sample in which a message last left it.
 type duplicates struct{ removed, dropped uint64 }
 
 func hasUniqueJobs(f *leader.Figures) bool { return f.Jobs != nil && f.Jobs.Unique }

@@ -57,6 +57,8 @@ func CheckLevel(p *Policy, cluster uint64) error {
 	for _, name := range slices.Sorted(maps.Keys(p.Definition)) {
 		if s := setting.OfPolicyKey(name); s != nil && cluster < s.Level {
 			return level.Require("policy key '"+name+"'", s.Level, cluster)
+		} else if v := p.Definition[name]; s != nil && cluster < s.LevelOf(v) {
+			return level.Require(fmt.Sprintf("the %s %v", name, v), s.LevelOf(v), cluster)
 		}
 	}
 	for _, kind := range [...]string{"fairness_limited", "leak_suspected", "unacked_limit_reached", "unique_jobs_blocked"} {
@@ -156,12 +158,12 @@ func checkRetry(definition map[string]any) string {
 // checkJobs refuses keys for job queues that another key of the same policy would defeat.
 func checkJobs(definition map[string]any) string {
 	has := func(s *setting.Setting) bool { return s.InDefinition(definition) != nil }
-	switch queued := setting.DeduplicationScope.InDefinition(definition) == "queued"; {
+	switch scope := setting.DeduplicationScope.InDefinition(definition); {
 	case has(setting.FairKey) && has(setting.GroupKey):
 		return "fair-key cannot be combined with group-key, because message groups choose the next message themselves"
-	case queued && (has(setting.CacheTTL) || has(setting.CacheSize)):
-		return "cache-ttl and cache-size cannot be combined with the deduplication-scope queued, " +
-			"under which an ID is taken exactly while its message is in the queue"
+	case setting.IsJobScope(scope) && (has(setting.CacheTTL) || has(setting.CacheSize)):
+		return fmt.Sprintf("cache-ttl and cache-size cannot be combined with the deduplication-scope %v, "+
+			"under which an ID is taken only while its message is in the queue", scope)
 	}
 	return ""
 }

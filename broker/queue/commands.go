@@ -191,6 +191,7 @@ func (s *State) interrupt(c Interrupt) Result {
 		exception := !q.settings.Quorum // a non-quorum queue computes failures as requeues minus interruptions, so record the interruption
 		for _, r := range q.tx.unlocked(c.Ranges) {
 			q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, exception) })
+			q.jobs.SetRunning(r.First, r.Last, false)
 		}
 		if n > 0 {
 			s.touch(q)

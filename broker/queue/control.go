@@ -35,6 +35,7 @@ import (
 //	presettle 22, queue u64, first u64, last u64, term u64, bytes u64
 //	change flows 24, see flows.go
 //	change retained 30 and lose retained 31, see retained.go
+//	start jobs 92, queue u64, ranges
 //	mirror claims 90, see mirror_claims.go
 //	stream commands from 40, queue u64, see stream_state.go
 //	freeze    80, epoch u64, frozen u8, forced epoch u64, copy epoch u64
@@ -101,6 +102,7 @@ const (
 
 	tagMirrorClaims = 90
 	tagLimitWindows = 91
+	tagStartJobs    = 92
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -164,6 +166,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
 	case LimitWindows:
 		return appendTag(dst, tagLimitWindows, ID(c.IDs))
+	case StartJobs:
+		return appendRanges(appendTag(dst, tagStartJobs, c.Queue), c.Ranges)
 	case MirrorClaims:
 		return c.append(dst)
 	case ChangeFlows:
@@ -348,6 +352,8 @@ func (r *reader) command() (Command, error) {
 		c = TrimWindows{Queue: q, Exchange: r.Uint64()}
 	case tagLimitWindows:
 		c = LimitWindows{IDs: uint64(q)}
+	case tagStartJobs:
+		c = StartJobs{Queue: q, Ranges: r.ranges()}
 	case tagMirrorClaims:
 		c = r.mirrorClaims(q)
 	case tagChangeFlows:

@@ -36,7 +36,7 @@ func eachTestState(t *testing.T, visit func(*siteGroup)) {
 		visit(siteGroupOf(t, g.state, g.log))
 	}
 	for _, g := range []*siteGroup{siteGroupOf(t, presettledState(t), nil), siteGroupOf(t, preparedState(t), nil), promotedWithLosses(t),
-		heldGroup(t), uniqueJobsGroup(t)} {
+		heldGroup(t), uniqueJobsGroup(t), newTestPair(t, waitingJobs).source} {
 		visit(g)
 	}
 	for _, build := range []func(*siteGroup){rareQueueState, rareMovableState, rareStreamState, rareMQTTState, recoveredFlows, copiedStream} {

@@ -133,6 +133,8 @@ func (s *State) applyFrozen(m moment, c Command) Result {
 		return s.publish(m, c)
 	case Freeze, Level, Configure, Revise, Relocate, Forget, Unseal, CloseSegment, CommitSegment, ReturnSegment, OffloadSegment, RecallSegment:
 		return s.apply(m, c)
+	case StartJobs: // the jobs are delivered whatever the result
+		return s.apply(m, c)
 	case Tx: // a prepared part must follow its decision, and beginPart refuses new ones
 		_, loses := c.Step.lossCounter()
 		s.freeze.Damaged = s.freeze.Damaged || (loses && s.txs.prepared[c.ID] != nil)

@@ -213,6 +213,7 @@ func clamp32(v uint64) uint32 { return uint32(min(v, math.MaxUint32)) }
 func (q *Queue) requeue(r Range, failed bool) (n uint64) {
 	failed = failed && q.settings.Quorum // only quorum queues store failures; other queues derive them from the requeue count
 	q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, failed) })
+	q.jobs.SetRunning(r.First, r.Last, false)
 	return n
 }
 

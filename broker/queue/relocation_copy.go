@@ -155,6 +155,7 @@ func (h *handover) applyTo(q *Queue, s *State, _ moment, _ *mirror) Status {
 	}
 	// The copy has read the IDs of messages that hold none in the source. Their consumers would not know to commit an ack before a publish.
 	q.jobs.Free(jobids.Queued, 0, max(h.firstJob, 1)-1)
+	StartJobs{Ranges: []Range{{Last: h.mark}}}.applyTo(q) // any of these may be running
 	s.promoted = s.promoted || h.promoted != nil
 	id := q.id &^ copyBit
 	record := s.relocations[id]

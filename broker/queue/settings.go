@@ -61,6 +61,8 @@ type Settings struct { // small fields are adjacent, because padding would count
 	MaxUnacked uint32   // the most messages that may be unacknowledged, or 0; only the leader reads it
 	UniqueJobs bool     // a deduplication ID is taken while its message is in the queue, and there is no window
 
+	WhileWaiting bool // a unique job's ID is free while the job is delivered; requires cluster level 7
+
 	// Ageless makes the queue ignore message TTLs. It is set for the internal queue of an x-recent-history exchange.
 	Ageless bool
 
@@ -81,6 +83,9 @@ type Settings struct { // small fields are adjacent, because padding would count
 
 // level returns the lowest level that supports the settings.
 func (s *Settings) level() uint64 {
+	if s.WhileWaiting {
+		return level.Seventh
+	}
 	if s.FairKey != "" || s.MaxUnacked > 0 || s.UniqueJobs {
 		return level.Sixth
 	}
@@ -216,6 +221,7 @@ const (
 	fieldFairKey
 	fieldMaxUnacked
 	fieldUniqueJobs
+	fieldWhileWaiting
 	fieldsKnown
 )
 
@@ -261,6 +267,7 @@ func (s *Settings) append(dst []byte) []byte {
 		dst = binary.LittleEndian.AppendUint32(append(dst, fieldMaxUnacked, 4, 0, 0, 0), s.MaxUnacked)
 	}
 	dst = appendFlag(dst, fieldUniqueJobs, s.UniqueJobs)
+	dst = appendFlag(dst, fieldWhileWaiting, s.WhileWaiting)
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -427,6 +434,8 @@ func (s *Settings) jobField(tag byte, v *reader) {
 		}
 	case fieldUniqueJobs:
 		s.UniqueJobs = true
+	case fieldWhileWaiting:
+		s.WhileWaiting = true
 	}
 }
 

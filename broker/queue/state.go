@@ -120,8 +120,8 @@ func NewState() *State {
 // depend on randomness, map order or I/O.
 //
 // Apply returns one Result per command, and the touched queues without duplicates. A queue is touched if it gains new, requeued or
-// dead-lettered messages. Configuring, sealing, unsealing, purging or forgetting a queue also touches it. The next call reuses the slice of
-// touched queues.
+// dead-lettered messages. Configuring, sealing, unsealing, purging or forgetting a queue also touches it, and so does dropping a unique
+// job. The next call reuses the slice of touched queues.
 func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
@@ -206,6 +206,9 @@ func (s *State) apply(m moment, c Command) Result {
 	case LimitWindows:
 		s.level, s.windowLimit = max(s.level, c.Level()), c.IDs
 		return Result{Status: Applied}
+	case StartJobs:
+		s.level = max(s.level, c.Level())
+		return s.on(c.Queue, c.applyTo)
 	case Level:
 		return s.raise(c)
 	case scheduleCommand:
@@ -321,12 +324,12 @@ func (s *State) publish(m moment, c Publish) Result {
 				q.reportSection(m, c.batch, &c.Sections[i], NotStoredSealed)
 				continue
 			}
-			next, died := q.next, q.died
+			next, died, duplicates := q.next, q.died, out.duplicates
 			s.totals.remove(q)
 			m.refusesMoved = s.refusesMoved(q, &c.Sections[i])
 			q.publish(m, &s.load, &out)
 			s.count(q)
-			if q.next > next || q.died > died || c.Sections[i].Scheduled {
+			if q.next > next || q.died > died || c.Sections[i].Scheduled || (q.jobs != nil && out.duplicates > duplicates) {
 				s.touch(q)
 			}
 		}

@@ -2,7 +2,9 @@ package queue
 
 import (
 	"cmp"
+	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue/internal/jobids"
 )
 
@@ -12,12 +14,13 @@ import (
 
 func (s *Settings) holdsIDs() bool { return s.UniqueJobs && !s.Stream }
 
-// configureJobs applies new settings. A new header starts a new table, because IDs from different headers are unrelated.
+// configureJobs applies new settings. A new header starts a new table, because IDs from different headers are unrelated. So does a new
+// scope, because the jobs that are running were delivered under the rules of the old one.
 func (q *Queue) configureJobs(before *Settings) {
 	switch {
 	case !q.settings.holdsIDs():
 		q.jobs = nil
-	case q.jobs == nil || q.settings.Deduplication.Header != before.Deduplication.Header:
+	case q.jobs == nil || q.settings.Deduplication.Header != before.Deduplication.Header || q.settings.WhileWaiting != before.WhileWaiting:
 		q.jobs = new(jobids.Table)
 	}
 }
@@ -35,7 +38,43 @@ func (q *Queue) jobID(m moment, l *load, i uint32) (d jobids.Digest, found bool)
 // isQueuedJob reports whether message i of a section must be dropped because another message holds its ID.
 func (q *Queue) isQueuedJob(m moment, l *load, i uint32) bool {
 	d, found := q.jobID(m, l, i)
-	return found && !l.arrivals[i].exempt && q.jobs.Taken(d)
+	if !found || l.arrivals[i].exempt || !q.jobs.Taken(d) {
+		return false
+	}
+	q.jobs.Dropped = d
+	return true
+}
+
+// DroppedCopyOf reports whether the queue's latest duplicate had the ID of one of the given messages, or of a job that has ended since.
+// Only a diagnosis may use the result, because it can differ between replicas.
+func DroppedCopyOf(q *Queue, messages []Range) bool {
+	if q.jobs == nil || q.jobs.Dropped == (jobids.Digest{}) {
+		return false
+	}
+	d := q.jobs.Dropped
+	return !q.jobs.Taken(d) || slices.ContainsFunc(messages, func(r Range) bool { return q.jobs.Holds(d, r.First, r.Last) })
+}
+
+// StartJobs frees the IDs of messages in a queue with Settings.WhileWaiting. Replicas know of no deliveries, so the leader commits this
+// command before it sends the messages. Whatever a running job publishes therefore follows it in the log. A logged requeue takes an ID
+// again. If a delivery ends without one, as with a failed node, the ID stays free, and the queue may accept one more copy of the job.
+type StartJobs struct {
+	Queue  ID
+	Ranges []Range
+}
+
+func (StartJobs) command() {}
+
+// Level returns the lowest level that supports the command.
+func (StartJobs) Level() uint64 { return level.Seventh }
+
+func (c StartJobs) applyTo(q *Queue) uint64 {
+	if q.settings.WhileWaiting {
+		for _, r := range c.Ranges {
+			q.jobs.SetRunning(r.First, r.Last, true)
+		}
+	}
+	return 0
 }
 
 // takeID takes the ID of an accepted message. A publish does that before it appends the message, to find duplicates within its batch.

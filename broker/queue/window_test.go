@@ -288,7 +288,7 @@ func deduplicatingBatches() [][]byte {
 	for _, m := range []Message{viaExchange("a", 7), viaExchange("a", 7, 1, 2), withID("b")} {
 		b.Add(one, &m)
 	}
-	return [][]byte{b.Seal(Session{78, 1}, 1), EncodeCommands(windowOf(time.Second, 2), TrimWindows{1, 0}, TrimWindows{1, 7}, LimitWindows{101})}
+	return [][]byte{b.Seal(Session{78, 1}, 1), EncodeCommands(windowOf(time.Second, 2), TrimWindows{1, 0}, TrimWindows{1, 7}, LimitWindows{101}, startOf(1, 2))}
 }
 
 // BenchmarkDeduplication applies batches of new IDs to a full window.

@@ -35,10 +35,13 @@ func (t *Topology) SetLevel(n uint64) (changes []Change) {
 
 // argumentsTurnedOn returns a Change for each queue with a stored argument that takes effect now, and did not at the level before.
 func (t *Topology) argumentsTurnedOn(before uint64) (changes []Change) {
-	added := setting.Arguments(func(s *setting.Setting) bool { return before < s.Level && s.Level <= t.level })
+	own := setting.Arguments(func(s *setting.Setting) bool { return s.Level > 0 })
 	for _, name := range t.VHosts() {
 		for _, q := range t.Queues(name) {
-			stored := slices.ContainsFunc(added, func(s *setting.Setting) bool { return q.Arguments[s.Name()] != nil })
+			stored := slices.ContainsFunc(own, func(s *setting.Setting) bool {
+				v := q.Arguments[s.Name()]
+				return v != nil && before < s.LevelOf(v) && s.LevelOf(v) <= t.level
+			})
 			if stored && t.Settings(q) != t.settingsAt(before, q) {
 				t.revisions++
 				changes = append(changes, Change{Kind: QueueChanged, VHost: name, Queue: q})

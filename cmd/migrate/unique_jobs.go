@@ -88,6 +88,6 @@ func (m *Migration) describePluginQueues(queues []spec.Object, after *topology.T
 
 func policySetsQueuedScope(t *topology.Topology, q *topology.Queue) bool {
 	user, operator := t.QueuePolicies(q)
-	return (user != nil && setting.DeduplicationScope.InDefinition(user.Definition) == "queued") ||
-		(operator != nil && setting.DeduplicationScope.InDefinition(operator.Definition) == "queued")
+	return (user != nil && setting.IsJobScope(setting.DeduplicationScope.InDefinition(user.Definition))) ||
+		(operator != nil && setting.IsJobScope(setting.DeduplicationScope.InDefinition(operator.Definition)))
 }

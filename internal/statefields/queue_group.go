@@ -62,7 +62,7 @@ var queueGroup = declarations{
 	"queue.Settings": {stored(`Quorum Counting SingleActive Paused MessageTTL Expires MaxLength MaxLengthBytes Overflow VHost
 		DeadLetters DeadLettersWait HasDeadLetterKey DeadLetterExchange DeadLetterKey MaxPriority DefaultPriority Retry RetryMin RetryMax
 		DeliveryLimit ConsumerTimeout Delays Ageless MaxAge SegmentBytes Local GroupKey Deduplication Controls
-		FairKey MaxUnacked UniqueJobs unknown`),
+		FairKey MaxUnacked UniqueJobs WhileWaiting unknown`),
 		stored("Stream").notIn(Move, onlyStreams),
 		stored("Name").readAs("queue.Queue.name"),
 	},
@@ -144,7 +144,7 @@ var queueGroup = declarations{
 		stored("QueuedEntries() ScheduledEntries()"),
 		stored("lists").readAs("jobids.Table.QueuedEntries() jobids.Table.ScheduledEntries()"),
 		derived("taken entries"),
-		local("peak"),
+		local("peak Dropped"),
 	},
 	"jobids.page":  {stored("entries"), local("dropped shared")},
 	"jobids.Entry": {stored("Digest"), stored("Number").notIn(Backup, "a restore renumbers scheduled messages")},

@@ -6,7 +6,6 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
-	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -17,7 +16,7 @@ func CheckJobs(t *topology.Topology, declared *topology.Queue) error {
 		if declared.Arguments[s.Name()] == nil {
 			continue
 		}
-		if err := t.RequireLevel(s.Level, "argument '"+s.Name()+"'"); err != nil {
+		if err := t.RequireLevel(s.LevelOf(declared.Arguments[s.Name()]), "argument '"+s.Name()+"'"); err != nil {
 			return err
 		}
 		q := *declared
@@ -35,10 +34,19 @@ func CheckJobs(t *topology.Topology, declared *topology.Queue) error {
 	return nil
 }
 
-// CheckExchangeScope refuses the scope queued on a new exchange, whose window would drop the jobs that the client expects to run again.
+// CheckScopeLevel refuses a redeclaration that changes the deduplication scope to one that the cluster's level lacks.
+func CheckScopeLevel(t *topology.Topology, declared *topology.Queue, stored topology.Arguments) error {
+	s := setting.DeduplicationScope
+	if v := declared.Arguments[s.Name()]; s.LevelOf(v) > s.LevelOf(stored[s.Name()]) {
+		return t.RequireLevel(s.LevelOf(v), "argument '"+s.Name()+"'")
+	}
+	return nil
+}
+
+// CheckExchangeScope refuses the scopes queued and waiting on a new exchange, whose window would drop the jobs that the client expects to run again.
 func CheckExchangeScope(x *topology.Exchange) error {
 	name := setting.DeduplicationScope.Name()
-	if scope, _ := typed.Name(x.Arguments[name]); scope != "queued" {
+	if !setting.IsJobScope(x.Arguments[name]) {
 		return nil
 	}
 	r := errcode.Exchange(x.VHost, x.Name)
@@ -48,7 +56,7 @@ func CheckExchangeScope(x *topology.Exchange) error {
 
 // scopeWarnings points out that a policy's scope does not turn deduplication on.
 func scopeWarnings(definition map[string]any) []string {
-	if setting.DeduplicationScope.InDefinition(definition) != "queued" || setting.Deduplicate.InDefinition(definition) != nil {
+	if !setting.IsJobScope(setting.DeduplicationScope.InDefinition(definition)) || setting.Deduplicate.InDefinition(definition) != nil {
 		return nil
 	}
 	return []string{"deduplication-scope affects only queues that already deduplicate; to turn that on, add message-deduplication: true"}

@@ -35,11 +35,21 @@ func TestArgumentsForJobQueuesThatCannotWorkAreRefused(t *testing.T) {
 	check("q", topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "queued", "x-max-unacked": 1, "x-fair-key": "header:t"}, "")
 	check("matched", topology.Arguments{"x-deduplication-scope": "queued", "x-fair-key": "header:t"}, "")
 	check("q", topology.Arguments{"x-deduplication-scope": "queued"}, "message-deduplication is not turned on")
-	check("q", topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "ready"}, "is not one of window and queued")
+	check("q", topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "ready"}, "is not one of window, queued and waiting")
 	check("q", topology.Arguments{"x-max-unacked": 0}, "is not a whole number of messages from 1")
 	check("q", topology.Arguments{"x-max-unacked": 1, "x-queue-type": "stream"}, "is not supported for streams")
 	check("q", topology.Arguments{"x-fair-key": "tenant"}, "is not header:NAME")
 	check("q", topology.Arguments{"x-fair-key": "header:t", "x-group-key": "header:g"}, "the queue has a group-key")
+	waiting := topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "waiting"}
+	check("q", waiting, "")
+	top.SetLevel(level.Sixth)
+	check("q", waiting, "needs cluster level 7")
+	if q := (&topology.Queue{Arguments: waiting}); CheckScopeLevel(top, q, nil) == nil || CheckScopeLevel(top, q, waiting) != nil {
+		t.Error("at level 6, a redeclaration must not change the scope to waiting, but may repeat it")
+	}
+	if p := (&policy.Policy{Definition: map[string]any{"deduplication-scope": "waiting"}}); policy.CheckLevel(p, level.Sixth) == nil || policy.CheckLevel(p, level.Seventh) != nil {
+		t.Error("a policy with the scope waiting must need level 7")
+	}
 	top.SetLevel(level.Fifth)
 	check("q", topology.Arguments{"x-max-unacked": 1}, "needs cluster level 6")
 }
@@ -68,5 +78,24 @@ func TestLikelyMistakesWithJobQueuesAreReported(t *testing.T) {
 	}
 	if got := Queue.Suggest("x-max-unack"); got != "x-max-unacked" {
 		t.Errorf("suggested %q", got)
+	}
+}
+
+// An import of 0.5.0 has stored any value.
+func TestAStoredScopeWaitingTakesEffectWithLevel7(t *testing.T) {
+	top := topology.New()
+	top.SetLevel(level.Sixth)
+	q := topology.Queue{VHost: "/", Name: "q", Durable: true, Group: 1, Arguments: topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "waiting"}}
+	for _, c := range []topology.Command{topology.DeclareVHost{VHost: topology.VHost{Name: "/"}}, topology.DeclareQueue{Queue: q}} {
+		if _, err := top.Apply(c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s := top.Settings(top.Queue("/", "q")); s.UniqueJobs || s.WhileWaiting {
+		t.Errorf("at level 6: %+v", s)
+	}
+	changes := top.SetLevel(level.Seventh)
+	if s := top.Settings(top.Queue("/", "q")); !s.UniqueJobs || !s.WhileWaiting || len(changes) != 1 {
+		t.Errorf("at level 7: %+v after %d changes", s, len(changes))
 	}
 }

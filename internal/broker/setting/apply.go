@@ -3,7 +3,9 @@ package setting
 import (
 	"math"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/broker/typed"
 )
 
 const (
@@ -49,9 +51,24 @@ func (in *Inputs) Apply(s *queue.Settings) {
 	in.applyRetries(s)
 	key, _ = in.value(FairKey).(string)
 	s.FairKey, s.MaxUnacked, s.UniqueJobs = queue.GroupKey(key), uint32(in.limit(MaxUnacked).N), in.uniqueJobs()
+	s.WhileWaiting = in.value(DeduplicationScope) == "waiting"
 }
 
-func (in *Inputs) uniqueJobs() bool { return in.value(DeduplicationScope) == "queued" }
+func (in *Inputs) uniqueJobs() bool { return IsJobScope(in.value(DeduplicationScope)) }
+
+// IsJobScope reports whether a value of DeduplicationScope turns on unique jobs.
+func IsJobScope(v any) bool {
+	name, _ := typed.Name(v)
+	return name == "queued" || name == "waiting"
+}
+
+// LevelOf returns the cluster level that the setting needs with the value v.
+func (s *Setting) LevelOf(v any) uint64 {
+	if name, _ := typed.Name(v); s == DeduplicationScope && name == "waiting" {
+		return level.Seventh
+	}
+	return s.Level
+}
 
 func (in *Inputs) applyRetries(s *queue.Settings) {
 	// Every release stores these two even if retries are not delayed.

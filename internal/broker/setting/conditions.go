@@ -35,7 +35,7 @@ func (in *Inputs) unmet(s *Setting, v any) string {
 			return "message-deduplication is not turned on"
 		}
 		if s.Needs == Windowed && in.uniqueJobs() {
-			return "deduplication-scope is queued, so an ID is taken exactly while its message is in the queue"
+			return "deduplication-scope is queued or waiting, so an ID is taken only while its message is in the queue"
 		}
 	case Ungrouped:
 		if in.value(GroupKey) != nil {

@@ -140,6 +140,8 @@ func (in *Inputs) excluded(s *Setting, v any) string {
 		return s.invalid
 	case !in.Reads(s):
 		return s.belowLevel
+	case s == DeduplicationScope && in.Level < s.LevelOf(v):
+		return "its value needs cluster level 7; finish upgrading all nodes"
 	}
 	return ""
 }

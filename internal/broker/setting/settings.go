@@ -197,8 +197,9 @@ var (
 // Job queues.
 var (
 	DeduplicationScope = define(Setting{
-		Key: "deduplication-scope", Description: "How long an ID is taken: for cache-ttl (window, the default), or while its message is in the queue (queued)",
-		Values: keywords("window", "queued"), In: anywhere, Queues: queues, Level: level.Sixth, Needs: Deduplicating, Removes: Duplicates,
+		Key: "deduplication-scope", Description: "How long an ID is taken: for cache-ttl (window, the default), while its message is in the queue (queued), " +
+			"or while it is scheduled or ready (waiting, from cluster level 7)",
+		Values: keywords("window", "queued", "waiting"), In: anywhere, Queues: queues, Level: level.Sixth, Needs: Deduplicating, Removes: Duplicates,
 	})
 	MaxUnacked = define(Setting{
 		Key: "max-unacked", Description: "The maximum number of unacknowledged messages, over all consumers",

@@ -110,7 +110,7 @@ func Diagnose(f *Facts) Report {
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
 	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
 	r.Unknown, r.Notes = append(r.Unknown, shortHistories(unproven)...), slices.Concat(f.Cluster.notes(), f.Cluster.throttlingNotes(), f.Cluster.singleReplicaNotes())
-	r.Notes = append(f.Cluster.flappingNotes(), r.Notes...)
+	r.Notes = slices.Concat(f.Cluster.flappingNotes(), r.Notes, runningJobNotes(f.Queues))
 	for i := range r.Findings {
 		f.explainByPolicies(&r.Findings[i])
 		f.explainByBudget(&r.Findings[i])

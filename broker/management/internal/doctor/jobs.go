@@ -18,6 +18,7 @@ const (
 type Jobs struct {
 	IDs, GroupIDs uint64 // the deduplication IDs of the queue and of its queue group; 0 without unique jobs
 	Duplicates    uint64 // dropped since a message last left the queue
+	DropsRunning  bool
 
 	MaxUnacked uint64
 	AtLimit    bool
@@ -109,6 +110,17 @@ func (q *Queue) jobFindings(flows []Finding, notDue uint64, state []string) (fou
 			fmt.Sprintf("Its consumers hold more messages than they acknowledge in %d s, and a new message of any key waits behind those.", stalledFor))
 	}
 	return found
+}
+
+// runningJobNotes names the queues that drop copies of running jobs. That is no finding, because the scope queued asks for it.
+func runningJobNotes(queues []Queue) (notes []string) {
+	for i := range queues {
+		if q := &queues[i]; q.Jobs.DropsRunning {
+			notes = append(notes, fmt.Sprintf("Queue %q in vhost %q has dropped a copy of a running job in the last hour. If its workers retry by "+
+				"publishing, as Celery does, those retries are lost: set deduplication-scope to waiting.", q.Name, q.VHost))
+		}
+	}
+	return notes
 }
 
 // explainByUnackedLimits adds max-unacked to the findings about hung consumers, because their messages keep the other consumers waiting.

@@ -67,7 +67,7 @@ type Queue struct {
 
 // Troubled reports whether the queue has a finding. It does not depend on the queue's clients, so they need to be gathered only if it does.
 func (q *Queue) Troubled() bool {
-	return q.Copying || q.WindowLimit > 0 || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(nil)) > 0 || q.hoarded(0)
+	return q.Copying || q.WindowLimit > 0 || q.Jobs.DropsRunning || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(nil)) > 0 || q.hoarded(0)
 }
 
 // increase returns how much a counter has grown in the given number of seconds. A counter that was reset has not grown.

@@ -2,6 +2,7 @@ package jobids
 
 import (
 	"encoding/binary"
+	"iter"
 	"slices"
 	"sort"
 )
@@ -9,9 +10,12 @@ import (
 const (
 	entryBytes = 8 + 16
 	pageBytes  = 128 * entryBytes
+
+	runningBit = 0x80 // in the highest byte of an entry's number, which no sequence number reaches
 )
 
-func numberOf(entry []byte) uint64 { return binary.LittleEndian.Uint64(entry) }
+func numberOf(entry []byte) uint64 { return binary.LittleEndian.Uint64(entry) &^ (runningBit << 56) }
+func isRunning(entry []byte) bool  { return entry[7]&runningBit != 0 }
 func digestOf(entry []byte) Digest { return Digest(entry[8:]) }
 
 // pages holds entries in ascending order. No page is empty.
@@ -40,7 +44,7 @@ func (ps *pages) push(number uint64, d Digest) {
 }
 
 // remove deletes the entries with numbers from first to last, and calls removed for each.
-func (ps *pages) remove(first, last uint64, removed func(Digest)) {
+func (ps *pages) remove(first, last uint64, removed func(entry []byte)) {
 	list := *ps
 	from := sort.Search(len(list), func(i int) bool { return list[i].last() >= first })
 	kept, to := from, from
@@ -48,7 +52,7 @@ func (ps *pages) remove(first, last uint64, removed func(Digest)) {
 		p := list[to]
 		i, j := p.offset(func(n uint64) bool { return n >= first }), p.offset(func(n uint64) bool { return n > last })
 		for e := p.entries[i:j]; len(e) > 0; e = e[entryBytes:] {
-			removed(digestOf(e))
+			removed(e)
 		}
 		if p.cut(i, j); len(p.entries) > 0 {
 			list[kept] = p
@@ -66,6 +70,20 @@ func (ps *pages) remove(first, last uint64, removed func(Digest)) {
 		list = nil
 	}
 	*ps = list
+}
+
+// within yields the page and the offset of each entry with a number from first to last.
+func (ps pages) within(first, last uint64) iter.Seq2[*page, int] {
+	return func(yield func(*page, int) bool) {
+		for i := sort.Search(len(ps), func(i int) bool { return ps[i].last() >= first }); i < len(ps); i++ {
+			p := &ps[i]
+			for at := p.offset(func(n uint64) bool { return n >= first }); at < len(p.entries); at += entryBytes {
+				if numberOf(p.entries[at:]) > last || !yield(p, at) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // cut deletes the bytes [i, j). It copies a page that is mostly unused, so that one old message does not keep a whole page allocated.

@@ -1,8 +1,10 @@
-// Package jobids records the deduplication IDs of the messages that a queue holds, for x-deduplication-scope=queued. It is pure.
+// Package jobids records the deduplication IDs of the messages that a queue holds, for the deduplication scopes queued and waiting.
+// It is pure.
 package jobids
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/warrenmq/warren/internal/varint"
 )
@@ -22,10 +24,13 @@ const (
 // Table holds the IDs of one queue. The zero value is empty.
 type Table struct {
 	lists [2]pages
-	// taken counts the messages with each ID. There can be several, because a moved or dead-lettered message is never dropped.
+	// taken counts the messages with each ID, except the running ones. There can be several, because a moved, dead-lettered or requeued
+	// message is never dropped.
 	taken   map[Digest]uint32
 	entries uint64
 	peak    int // the most IDs that the current map has held
+
+	Dropped Digest // the ID of the latest duplicate; it is not replicated, and serves only a diagnosis
 }
 
 // Len returns the number of messages that hold an ID. The receiver may be nil.
@@ -65,11 +70,9 @@ func (t *Table) Free(l List, first, last uint64) {
 	if t == nil || first > last {
 		return
 	}
-	t.lists[l].remove(first, last, func(d Digest) {
-		if n := t.taken[d]; n > 1 {
-			t.taken[d] = n - 1
-		} else {
-			delete(t.taken, d)
+	t.lists[l].remove(first, last, func(entry []byte) {
+		if !isRunning(entry) {
+			t.release(digestOf(entry))
 		}
 		t.entries--
 	})
@@ -81,9 +84,45 @@ func (t *Table) Free(l List, first, last uint64) {
 	}
 }
 
+func (t *Table) release(d Digest) {
+	if t.taken[d]--; t.taken[d] == 0 {
+		delete(t.taken, d)
+	}
+}
+
+// SetRunning frees the IDs of the queued messages from first to last, or takes them again. The receiver may be nil.
+func (t *Table) SetRunning(first, last uint64, running bool) {
+	if t == nil {
+		return
+	}
+	for p, at := range t.lists[Queued].within(first, last) {
+		if isRunning(p.entries[at:]) == running {
+			continue
+		}
+		if p.shared {
+			*p = page{entries: slices.Clone(p.entries)}
+		}
+		if p.entries[at+7] ^= runningBit; running {
+			t.release(digestOf(p.entries[at:]))
+		} else {
+			t.taken[digestOf(p.entries[at:])]++
+		}
+	}
+}
+
+// Holds reports whether one of the queued messages from first to last has the ID.
+func (t *Table) Holds(d Digest, first, last uint64) bool {
+	for p, at := range t.lists[Queued].within(first, last) {
+		if digestOf(p.entries[at:]) == d {
+			return true
+		}
+	}
+	return false
+}
+
 // AppendParts appends the table's encoding as immutable byte slices, without copying the entries. The receiver may be nil.
 //
-//	for each list: entries uv, each: number u64, digest
+//	for each list: entries uv, each: number u64 (from level 7 with runningBit), digest
 func (t *Table) AppendParts(parts [][]byte) [][]byte {
 	if t == nil {
 		return parts
@@ -101,13 +140,15 @@ func Read(r *varint.Reader, holds func(l List, number uint64) bool) *Table {
 		previous := uint64(0)
 		for range r.Count(entryBytes) {
 			e := r.Take(entryBytes)
-			if r.Failed() || numberOf(e) <= previous || !holds(l, numberOf(e)) {
+			if r.Failed() || numberOf(e) <= previous || !holds(l, numberOf(e)) || (isRunning(e) && l != Queued) {
 				r.Fail()
 				return nil
 			}
 			previous = numberOf(e)
 			t.Take(digestOf(e))
-			t.Assign(l, previous, digestOf(e))
+			if t.Assign(l, previous, digestOf(e)); isRunning(e) {
+				t.SetRunning(previous, previous, true)
+			}
 		}
 	}
 	return t

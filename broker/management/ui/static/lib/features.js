@@ -39,7 +39,7 @@ export function featuresOf(q) {
   add("D", "Durable", q.durable);
   add("AD", "Auto-delete", q.auto_delete);
   add("Excl", "Exclusive", q.exclusive);
-  const unique = q.deduplication?.scope === "queued";
+  const unique = q.deduplication?.scope === "queued" || q.deduplication?.scope === "waiting";
   add("Dedup", "Drops duplicates", q.deduplication?.state === "on" && !unique);
   add("Uniq", "Unique jobs", unique);
   add("Dedup off", "Deduplication needs an opt-in", q.deduplication?.state === "needs_opt_in");

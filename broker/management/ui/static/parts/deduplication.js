@@ -18,7 +18,8 @@ export function deduplicationFacts({ deduplication: d, deduplication_ids: ids, m
   /** @type {[string, unknown][]} */
   const facts = [];
   if (d?.state === "on") {
-    const scope = d.scope === "queued" ? "while the message is scheduled, ready or unacknowledged" : `for ${duration(d.ttl)}, up to ${count(d.size)} IDs`;
+    const states = d.scope === "waiting" ? "scheduled or ready" : "scheduled, ready or unacknowledged";
+    const scope = d.scope === "queued" || d.scope === "waiting" ? `while the message is ${states}` : `for ${duration(d.ttl)}, up to ${count(d.size)} IDs`;
     facts.push(["Deduplication", `By ${d.header} or message_id, ${scope}`]);
   }
   if (d?.state === "needs_opt_in") {
