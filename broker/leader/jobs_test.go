@@ -3,6 +3,7 @@ package leader_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,9 @@ import (
 )
 
 var fairByRoutingKey = queue.Settings{FairKey: queue.GroupByRoutingKey}
+
+// fairPeriod is the number of deliveries of which at least one goes to the key that has waited longest.
+const fairPeriod = 8
 
 func (r *rig) figures() leader.Figures {
 	r.t.Helper()
@@ -92,6 +96,20 @@ func TestAQuietKeyDoesNotWaitBehindABacklog(t *testing.T) {
 		if f := g.figures(); !slices.Equal(f.FairBacklogs, wanted) || f.Jobs.FairKeys != 3 || f.Jobs.Unscanned != 0 {
 			t.Errorf("a new leader without consumers reports %v and %+v", f.FairBacklogs, f.Jobs)
 		}
+	})
+}
+
+func TestAKeyThatHoldsMessagesStillGetsTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, fairByRoutingKey)
+		g.publishKeyed("b1 b2")
+		g.consume(1, 2)
+		g.expect("the held messages", "1:b1 1:b2")
+		g.publishBacklog(100)
+		g.publishKeyed("b3 b4")
+		g.do(subscription(2, leader.Consumer{Messages: 2 * (1 + fairPeriod), Bytes: 1 << 20, NoAck: true}))
+		others := strings.Repeat("2:a ", fairPeriod) // one as the key that has waited longest, and the rest ahead of b
+		g.expect("beside a backlog", others+"2:b3 "+others+"2:b4")
 	})
 }
 

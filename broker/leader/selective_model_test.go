@@ -83,6 +83,8 @@ type oracle struct {
 	holding  bool   // commits are delayed
 	pauses   bool   // whether the engine may pause deliveries for a held key; set after a sleep or a failover
 
+	fairDeliveries int // at least the number of deliveries since a key was last served out of turn
+
 	mu     sync.Mutex
 	events []leader.Event
 }
@@ -354,6 +356,9 @@ func (o *oracle) check() {
 		}
 	}
 	if o.holding || o.settings.Retry != queue.RetryAtOnce {
+		for _, positions := range delivered {
+			o.fairDeliveries += len(positions)
+		}
 		return
 	}
 	if o.settings.FairKey != "" {
@@ -388,8 +393,8 @@ func (o *oracle) atLimit() bool {
 	return o.settings.MaxUnacked > 0 && unacked >= int(o.settings.MaxUnacked)
 }
 
-// checkFairness checks the deliveries of one step, whose order across clients is unknown. None may have overtaken a message of its key,
-// or gone to a key with more unacknowledged messages than a key that still waits.
+// checkFairness checks the deliveries of one step, whose order across clients is unknown. None may have overtaken a message of its key.
+// Only one delivery in fairPeriod may go to a key with more unacknowledged messages than a key that still waits.
 func (o *oracle) checkFairness(delivered map[*oracleClient][]uint64) {
 	unacked := make(map[int]int)
 	for _, m := range o.messages {
@@ -397,19 +402,36 @@ func (o *oracle) checkFairness(delivered map[*oracleClient][]uint64) {
 			unacked[m.key]++
 		}
 	}
+	ahead := make(map[int]int) // by key, the least number of its deliveries that went against the preference
+	served, inStep := make(map[int]int), 0
 	for c, positions := range delivered {
+		inStep += len(positions)
 		for _, at := range positions {
 			m := o.messages[at&(1<<32-1)]
+			if !c.consumer.NoAck {
+				served[m.key]++
+			}
 			for seq, ready := range o.messages {
 				switch {
 				case c.consumer.NoAck, ready.holder != nil:
 				case ready.key == m.key && position(seq, ready) < at:
 					o.failf("message %d has overtaken %d of the same key", at&(1<<32-1), seq)
 				case unacked[m.key]-1 > unacked[ready.key]:
-					o.failf("key %d was served, although key %d waits; unacknowledged by key: %v", m.key, ready.key, unacked)
+					ahead[m.key] = max(ahead[m.key], min(served[m.key], unacked[m.key]-1-unacked[ready.key]))
 				}
 			}
 		}
+	}
+	o.fairDeliveries += inStep
+	exceptions := 0
+	for _, n := range ahead {
+		exceptions += n
+	}
+	if exceptions*fairPeriod > o.fairDeliveries {
+		o.failf("the keys %v were served out of turn within %d deliveries; unacknowledged by key: %v", ahead, o.fairDeliveries, unacked)
+	}
+	if exceptions > 0 { // the last exception may have been followed by the rest of this step's deliveries
+		o.fairDeliveries = min(o.fairDeliveries-exceptions*fairPeriod, inStep-1)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // fair serves a queue with x-fair-key. It chooses the consumer like plain, and the message from the key that has the fewest unacknowledged
-// messages. All messages without a key share one key.
+// messages, unless another key has waited too long (see maxPassedOver). All messages without a key share one key.
 //
 // Its state is not replicated. It reads each message when it arrives, whether or not a consumer waits, so that a quiet key's message is
 // known behind any backlog. A new leader reads the backlog again, and meanwhile serves the keys that it has found.
@@ -154,7 +154,7 @@ func (f *fair) get(c *Consumer) (d Delivery, _ outcome) {
 		if !live || q.msgs.Taken(it.Seq) || q.msgs.Postponed(&it) {
 			f.keys.remove(k, order)
 		} else if q.msgs.ExpireIfDue(&it) {
-			if k.listed { // Discarding has not removed the key's last message
+			if !k.waiting.Empty() { // Discarding has not removed the key's last message
 				f.keys.remove(k, order)
 			}
 		} else {
@@ -182,9 +182,8 @@ func (f *fair) deliver(c *Consumer, k *fairKey, it *queue.Item) (d Delivery, _ o
 	if admitted := q.mayRead(c, it) && q.load(it, &d.Message) && q.admit(c, it, &d.Message); !admitted {
 		return Delivery{}, tryAgain
 	}
-	if c.NoAck {
-		f.keys.unlist(k) // remove puts it at the end of its bucket
-	} else {
+	f.keys.served(k)
+	if !c.NoAck {
 		f.keys.hold(k, it.Seq)
 	}
 	f.keys.remove(k, fairOrder(it))

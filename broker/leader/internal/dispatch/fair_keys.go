@@ -14,27 +14,73 @@ type fairKey struct {
 	waiting seqs.Sparse // see fairOrder
 	unacked int
 
-	listed     bool // the key is in fairKeys.buckets[unacked]
-	prev, next *fairKey
+	links [2]struct{ prev, next *fairKey } // by listKind
 }
 
 const (
 	// maxKeyName limits the bytes of a key's value that are kept for statistics.
 	maxKeyName = 128
 	// fairKeyBytes estimates the memory of a key without its name and its waiting messages.
-	fairKeyBytes = 160
+	fairKeyBytes = 176
+	// maxPassedOver is the number of deliveries that may go to other keys before the key that has waited longest gets one.
+	maxPassedOver = 7
 )
 
-// bucket holds the keys that have waiting messages and the same number of unacknowledged ones, in the order in which they got there.
-type bucket struct{ first, last *fairKey }
+// listKind selects a key's links. A key with waiting messages is in one list of each kind.
+type listKind int
+
+const (
+	inBucket listKind = iota
+	inTurns
+)
+
+// keyList holds keys in the order in which they were added.
+type keyList struct{ first, last *fairKey }
+
+// push appends k. It returns false if k is in the list already.
+func (l *keyList) push(k *fairKey, kind listKind) bool {
+	switch {
+	case l.first == k || k.links[kind].prev != nil:
+		return false
+	case l.last == nil:
+		l.first = k
+	default:
+		l.last.links[kind].next = k
+	}
+	k.links[kind].prev, l.last = l.last, k
+	return true
+}
+
+// remove returns false if k is not in the list.
+func (l *keyList) remove(k *fairKey, kind listKind) bool {
+	at := &k.links[kind]
+	switch {
+	case at.prev != nil:
+		at.prev.links[kind].next = at.next
+	case l.first == k:
+		l.first = at.next
+	default:
+		return false
+	}
+	if at.next == nil {
+		l.last = at.prev
+	} else {
+		at.next.links[kind].prev = at.prev
+	}
+	at.prev, at.next = nil, nil
+	return true
+}
 
 // fairKeys decides which key is served next. No operation's cost depends on the number of keys. It does not access the log.
 type fairKeys struct {
 	byID    map[uint64]*fairKey
 	holders map[uint64]*fairKey // the key of each unacknowledged message, by sequence number
-	buckets []bucket            // by the number of unacknowledged messages
+	buckets []keyList           // the keys with waiting messages, by their number of unacknowledged ones
 	used    seqs.Set            // the indexes of the buckets that have keys
 	spare   []*fairKey
+
+	turns      keyList // the keys with waiting messages, the one that has waited longest for a delivery first
+	passedOver int     // the deliveries since one went to the first key in turns
 
 	waiting, listed    int // the waiting messages, and the keys that have any
 	bytes              int // the estimated memory of the keys
@@ -64,10 +110,19 @@ func (t *fairKeys) key(id uint64, name []byte) *fairKey {
 
 // next returns the key whose turn it is, or nil if no message waits.
 func (t *fairKeys) next() *fairKey {
-	if t.used.Empty() {
-		return nil
+	if t.used.Empty() || t.passedOver >= maxPassedOver {
+		return t.turns.first
 	}
 	return t.buckets[t.used.First()].first
+}
+
+// served ends k's turn. The caller must then call remove for the delivered message, which puts k at the end of both lists.
+func (t *fairKeys) served(k *fairKey) {
+	if t.passedOver++; k == t.turns.first {
+		t.passedOver = 0
+	}
+	t.turns.remove(k, inTurns)
+	t.unlist(k)
 }
 
 // add makes a message wait under k.
@@ -124,12 +179,14 @@ func (t *fairKeys) clear() {
 	t.waiting = 0
 }
 
-// review puts a key with waiting messages at the end of its bucket, unless it is in it already. It forgets an unused key.
+// review puts a key with waiting messages at the end of each list that lacks it. It forgets an unused key.
 func (t *fairKeys) review(k *fairKey) {
 	if !k.waiting.Empty() {
+		t.turns.push(k, inTurns)
 		t.list(k)
 		return
 	}
+	t.turns.remove(k, inTurns)
 	if t.unlist(k); k.unacked > 0 {
 		return
 	}
@@ -142,43 +199,22 @@ func (t *fairKeys) review(k *fairKey) {
 }
 
 func (t *fairKeys) list(k *fairKey) {
-	if k.listed {
-		return
-	}
 	for len(t.buckets) <= k.unacked {
-		t.buckets = append(t.buckets, bucket{})
+		t.buckets = append(t.buckets, keyList{})
 	}
-	b := &t.buckets[k.unacked]
-	if b.last == nil {
-		b.first = k
-		t.used.Add(uint64(k.unacked))
-	} else {
-		b.last.next = k
+	if b := &t.buckets[k.unacked]; b.push(k, inBucket) {
+		if t.listed++; b.first == k {
+			t.used.Add(uint64(k.unacked))
+		}
 	}
-	k.listed, k.prev, b.last = true, b.last, k
-	t.listed++
 }
 
 func (t *fairKeys) unlist(k *fairKey) {
-	if !k.listed {
-		return
+	if k.unacked < len(t.buckets) && t.buckets[k.unacked].remove(k, inBucket) {
+		if t.listed--; t.buckets[k.unacked].first == nil {
+			t.used.Remove(uint64(k.unacked))
+		}
 	}
-	b := &t.buckets[k.unacked]
-	if k.prev == nil {
-		b.first = k.next
-	} else {
-		k.prev.next = k.next
-	}
-	if k.next == nil {
-		b.last = k.prev
-	} else {
-		k.next.prev = k.prev
-	}
-	if b.first == nil {
-		t.used.Remove(uint64(k.unacked))
-	}
-	k.listed, k.prev, k.next = false, nil, nil
-	t.listed--
 }
 
 // KeyBacklog counts the messages of one key of a fair queue. Key is "" for the messages without a key, and is cut off after 128 bytes.
