@@ -17,6 +17,8 @@ type JobStats struct {
 
 	FairKey  queue.GroupKey `json:",omitempty"`
 	FairKeys uint64         `json:",omitempty"` // the keys with ready messages
+	// LargestBacklog is the number of ready messages of the key that has the most.
+	LargestBacklog uint64 `json:",omitempty"`
 	// Unscanned estimates the ready messages whose keys the leader has not read yet. They wait whatever their keys are.
 	Unscanned uint64 `json:",omitempty"`
 	// ShortOfMemory means that the memory budget keeps the leader from reading those keys.
@@ -41,7 +43,7 @@ func newJobStats(s *queue.Settings) *JobStats {
 func (q *queueRuntime) addJobStats(f *Figures, d dispatch.Stats) {
 	j := f.Jobs
 	j.DropsRunning = q.drops.Recent()
-	j.FairKeys, j.Unscanned, j.ShortOfMemory = d.FairKeys, d.Unscanned, d.ShortOfMemory
+	j.FairKeys, j.LargestBacklog, j.Unscanned, j.ShortOfMemory = d.FairKeys, d.LargestBacklog, d.Unscanned, d.ShortOfMemory
 	j.AtLimit = f.Starved && !q.settings.Paused && q.dispatch.AtUnackedLimit() && q.dispatch.Next() != nil
 	if j.MaxUnacked > 0 { // other queues count an acknowledged message until the commit, but here its slot may be taken already
 		f.Unacked = min(f.Unacked, uint64(max(int(j.MaxUnacked), q.msgs.DeliveredCount())))

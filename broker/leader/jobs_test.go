@@ -93,7 +93,7 @@ func TestAQuietKeyDoesNotWaitBehindABacklog(t *testing.T) {
 		synctest.Wait()
 		g.changeLeader(resumes)
 		wanted := []leader.KeyBacklog{{Key: "a", Ready: 19_999}, {Key: "c", Ready: 2}, {Key: "b", Ready: 1}}
-		if f := g.figures(); !slices.Equal(f.FairBacklogs, wanted) || f.Jobs.FairKeys != 3 || f.Jobs.Unscanned != 0 {
+		if f := g.figures(); !slices.Equal(f.FairBacklogs, wanted) || f.Jobs.FairKeys != 3 || f.Jobs.LargestBacklog != 19_999 || f.Jobs.Unscanned != 0 {
 			t.Errorf("a new leader without consumers reports %v and %+v", f.FairBacklogs, f.Jobs)
 		}
 	})

@@ -180,7 +180,7 @@ const (
 // idle reports whether the queue has no statistics worth listing.
 func (f *Figures) idle() bool {
 	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0 && f.Scheduled == 0 &&
-		!f.RestoreIncomplete && !f.Copying && (f.Ledger == nil || f.Ledger.Counts == nil)
+		!f.RestoreIncomplete && !f.Copying && f.Jobs == nil && (f.Ledger == nil || f.Ledger.Counts == nil)
 }
 
 func ledgerOf(s *queue.State, sq *queue.Queue) *queue.Ledger {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -206,6 +208,30 @@ func TestPerObjectMetrics(t *testing.T) {
 		{"/metrics/per-object", "warren_queue_group_keys_owned", []string{`warren_queue_group_keys_owned{queue="q1",vhost="/"} 1`}},
 		{"/metrics/per-object", "warren_queue_messages_waiting_for_key", []string{`warren_queue_messages_waiting_for_key{queue="q1",vhost="/"} 2`}},
 	})
+}
+
+func TestOnlyQueuesWithTheSettingHaveJobMetrics(t *testing.T) {
+	queues := []Queue{
+		{VHost: "/", Name: "plain"},
+		{VHost: "/", Name: "unique", Jobs: &leader.JobStats{Unique: true}},
+		{VHost: "/", Name: "limited", Jobs: &leader.JobStats{MaxUnacked: 2, AtLimit: true}},
+		{VHost: "/", Name: "fair", Jobs: &leader.JobStats{FairKey: "header:tenant", FairKeys: 3, LargestBacklog: 40, Unscanned: 5}},
+	}
+	_, cfg := newServer(t)
+	cfg.Queues = func(context.Context) []Queue { return slices.Clone(queues) }
+	w := httptest.NewRecorder()
+	mustNew(t, cfg).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics/detailed?family=queue_metrics", nil))
+	got := regexp.MustCompile(`(?m)^warren_queue_\w*(unacked|fair|unscanned).*`).FindAllString(w.Body.String(), -1)
+	want := []string{
+		`warren_queue_fair_keys{queue="fair",vhost="/"} 3`,
+		`warren_queue_fair_largest_backlog{queue="fair",vhost="/"} 40`,
+		`warren_queue_max_unacked{queue="limited",vhost="/"} 2`,
+		`warren_queue_messages_unscanned{queue="fair",vhost="/"} 5`,
+		`warren_queue_unacked_limit_reached{queue="limited",vhost="/"} 1`,
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestDetailedQueueMetrics(t *testing.T) {

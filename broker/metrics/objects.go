@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/warrenmq/warren/broker/gzipped"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -51,6 +52,8 @@ type Queue struct {
 
 	Ledger      *queue.Ledger // nil if it is unknown
 	RemoteBytes *uint64       // the part of Bytes that is in the object store; nil unless the queue is a stream that has been used
+
+	Jobs *leader.JobStats // nil unless the queue has a setting for job queues
 }
 
 // family is one of RabbitMQ's metric groups, selected by the family parameter of /metrics/detailed.
@@ -230,6 +233,7 @@ func (s *scrape) queueSizes() {
 		"Timestamp property of the first message in the queue, if the property is set.",
 		func(h *head) float64 { return float64(h.stamp) })
 	s.messageGroups()
+	s.jobQueues()
 	s.ledgers()
 	s.streamTiers()
 	s.perQueue("warren_queue_paused", "1 if deliveries from the queue are paused, otherwise 0.", func(q *Queue) float64 { return flag(q.Paused) })

@@ -54,3 +54,22 @@ func (s *scrape) messageGroups() {
 	addColumn(s, grouped, queueLabels, "warren_queue_messages_waiting_for_key", "Ready messages that were passed over because their message group was busy.",
 		func(q *Queue) float64 { return float64(q.KeyWaiting) })
 }
+
+// jobQueues adds the metrics of max-unacked and fair-key, for the queues that have them. Fair keys are message content, so none is a label.
+func (s *scrape) jobQueues() {
+	limited := sync.OnceValue(func() []Queue {
+		return xslices.Filter(s.queues(), func(q Queue) bool { return q.Jobs != nil && q.Jobs.MaxUnacked > 0 })
+	})
+	addColumn(s, limited, queueLabels, "warren_queue_max_unacked", "The queue's limit on unacknowledged messages.",
+		func(q *Queue) float64 { return float64(q.Jobs.MaxUnacked) })
+	addColumn(s, limited, queueLabels, "warren_queue_unacked_limit_reached", "1 if only max-unacked keeps a ready message from a consumer, otherwise 0.",
+		func(q *Queue) float64 { return flag(q.Jobs.AtLimit) })
+	fair := sync.OnceValue(func() []Queue {
+		return xslices.Filter(s.queues(), func(q Queue) bool { return q.Jobs != nil && q.Jobs.FairKey != "" })
+	})
+	addColumn(s, fair, queueLabels, "warren_queue_fair_keys", "Fair keys that have ready messages.", func(q *Queue) float64 { return float64(q.Jobs.FairKeys) })
+	addColumn(s, fair, queueLabels, "warren_queue_fair_largest_backlog", "Ready messages of the fair key that has the most.",
+		func(q *Queue) float64 { return float64(q.Jobs.LargestBacklog) })
+	addColumn(s, fair, queueLabels, "warren_queue_messages_unscanned", "Ready messages whose fair key the leader has not read yet. The other fair metrics omit them.",
+		func(q *Queue) float64 { return float64(q.Jobs.Unscanned) })
+}

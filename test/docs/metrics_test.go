@@ -117,6 +117,7 @@ func clusterWithAllMetrics(ctx context.Context, t *testing.T) *cluster.Warren {
 		warrenctl declare_queue stream --arguments '{"x-queue-type": "stream"}'
 		warrenctl declare_queue grouped --arguments '{"x-group-key": "routing-key", "x-max-length": 1}'
 		warrenctl declare_queue expiring --arguments '{"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout"}'
+		warrenctl declare_queue jobs --arguments '{"x-fair-key": "routing-key", "x-max-unacked": 1}'
 		warrenctl declare_queue source
 		warrenctl set_parameter shovel move '{"src-uri": "amqp://", "src-queue": "source", "dest-uri": "amqp://", "dest-queue": "expiring"}'
 		warrenctl publish source message`, "WARREN_DATA="+w.Nodes[0].Dir)

@@ -58,9 +58,9 @@ type Traits struct {
 
 // Stats are the statistics that depend on the dispatcher. See leader.Figures.
 type Stats struct {
-	KeysOwned, KeyWaiting, Unread uint64
-	FairKeys, Unscanned           uint64
-	ShortOfMemory                 bool
+	KeysOwned, KeyWaiting, Unread       uint64
+	FairKeys, LargestBacklog, Unscanned uint64
+	ShortOfMemory                       bool
 }
 
 // choose selects the dispatcher. It runs whenever the settings or the consumers change.

@@ -195,7 +195,7 @@ func (f *fair) backlog(*Consumer) uint64  { return uint64(f.keys.waiting) }
 func (f *fair) caughtUp(c *Consumer) bool { return f.plain.caughtUp(c) && !f.q.scanLag.continues }
 
 func (f *fair) stats(sq *queue.Queue, ready uint64) Stats {
-	s := Stats{FairKeys: uint64(f.keys.listed), ShortOfMemory: !f.retryAt.IsZero()}
+	s := Stats{FairKeys: uint64(f.keys.listed), LargestBacklog: uint64(f.keys.largestBacklog), ShortOfMemory: !f.retryAt.IsZero()}
 	if f.behind {
 		s.Unscanned = min(seqs.Minus(sq.NextSeq(), f.cursor+1), seqs.Minus(ready, uint64(f.keys.waiting)))
 	}

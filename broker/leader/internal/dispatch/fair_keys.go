@@ -82,13 +82,16 @@ type fairKeys struct {
 	turns      keyList // the keys with waiting messages, the one that has waited longest for a delivery first
 	passedOver int     // the deliveries since one went to the first key in turns
 
+	backlogs       map[int]int // the number of keys, by their number of waiting messages; the entry for 0 has no meaning
+	largestBacklog int
+
 	waiting, listed    int // the waiting messages, and the keys that have any
 	bytes              int // the estimated memory of the keys
 	keysPeak, heldPeak int
 }
 
 func newFairKeys() fairKeys {
-	return fairKeys{byID: make(map[uint64]*fairKey), holders: make(map[uint64]*fairKey)}
+	return fairKeys{byID: make(map[uint64]*fairKey), holders: make(map[uint64]*fairKey), backlogs: make(map[int]int)}
 }
 
 // key returns a key, creating it if needed. The caller must then call add or hold with it.
@@ -129,7 +132,7 @@ func (t *fairKeys) served(k *fairKey) {
 func (t *fairKeys) add(k *fairKey, order uint64) {
 	t.bytes -= k.waiting.Bytes()
 	if k.waiting.Add(order) {
-		t.waiting++
+		t.count(k, 1)
 	}
 	t.bytes += k.waiting.Bytes()
 	t.review(k)
@@ -139,10 +142,22 @@ func (t *fairKeys) add(k *fairKey, order uint64) {
 func (t *fairKeys) remove(k *fairKey, order uint64) {
 	t.bytes -= k.waiting.Bytes()
 	if k.waiting.Remove(order) {
-		t.waiting--
+		t.count(k, -1)
 	}
 	t.bytes += k.waiting.Bytes()
 	t.review(k)
+}
+
+// count records that k has gained or lost one waiting message.
+func (t *fairKeys) count(k *fairKey, change int) {
+	now := k.waiting.Len()
+	if t.backlogs[now-change]--; t.backlogs[now-change] <= 0 {
+		delete(t.backlogs, now-change)
+	}
+	if t.backlogs[now]++; now > t.largestBacklog || t.backlogs[t.largestBacklog] == 0 {
+		t.largestBacklog = now
+	}
+	t.waiting += change
 }
 
 // hold counts a message of k as unacknowledged. The caller must then call remove for it.
@@ -176,7 +191,7 @@ func (t *fairKeys) clear() {
 		k.waiting = seqs.Sparse{}
 		t.review(k)
 	}
-	t.waiting = 0
+	t.waiting, t.largestBacklog, t.backlogs = 0, 0, make(map[int]int)
 }
 
 // review puts a key with waiting messages at the end of each list that lacks it. It forgets an unused key.

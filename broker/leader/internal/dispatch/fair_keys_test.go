@@ -126,11 +126,11 @@ func (m *fairModel) deliver(noAck bool) {
 }
 
 func (m *fairModel) checkCounts() {
-	var waiting int
+	var waiting, largest int
 	for _, k := range m.keys {
-		waiting += len(k.waiting)
+		waiting, largest = waiting+len(k.waiting), max(largest, len(k.waiting))
 	}
-	if got, want := [...]int{m.real.listed, m.real.waiting}, [...]int{m.waitingKeys(), waiting}; got != want {
+	if got, want := [...]int{m.real.listed, m.real.waiting, m.real.largestBacklog}, [...]int{m.waitingKeys(), waiting, largest}; got != want {
 		m.Fatalf("seed %d: the counts are %v, want %v", m.seed, got, want)
 	}
 }

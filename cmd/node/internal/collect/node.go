@@ -89,7 +89,7 @@ func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 				ID: q.ID, VHost: q.VHost, Name: q.Name, Type: stats.TypeOf(q.Type()),
 				Ready: f.Ready, Unacked: f.Unacked, Bytes: f.Bytes, OutBytes: f.OutBytes, Consumers: f.Consumers,
 				Capacity: capacities[q.ID], Memory: f.Memory(), InMemory: q.Group == 0, Paused: q.Paused,
-				Published: f.Published, Events: f.Events, Unread: f.Unread, Scheduled: f.Scheduled, Ledger: f.Ledger,
+				Published: f.Published, Events: f.Events, Unread: f.Unread, Scheduled: f.Scheduled, Ledger: f.Ledger, Jobs: f.Jobs,
 			}
 			one.Grouped, one.KeysOwned, one.KeyWaiting = f.GroupKey != "", f.KeysOwned, f.KeyWaiting
 			one.Duplicates, one.WindowIDs = f.Duplicates, f.DeduplicationIDs
