@@ -37,6 +37,9 @@ type celeryRig struct {
 	gate    net.Listener
 	running []celeryTask // in the order in which they started
 	started chan celeryTask
+
+	app       string // the Python module that the workers run
+	failsOver bool   // clients know the addresses of all nodes
 }
 
 // celeryTask is a task that has started. Closing its connection finishes it.
@@ -50,7 +53,7 @@ func startCeleryRig(ctx context.Context, t *testing.T, definition string) *celer
 	tools, err := newToolbox(t.TempDir())
 	check(t, err)
 	check(t, tools.check(program{name: "celery", has: python + " -c 'import celery'"}))
-	r := &celeryRig{Warren: cluster.RunForTest(ctx, t, cluster.Options{}), t: t, tools: tools, started: make(chan celeryTask, 100)}
+	r := &celeryRig{Warren: cluster.RunForTest(ctx, t, cluster.Options{}), t: t, tools: tools, app: "celery_jobs", started: make(chan celeryTask, 100)}
 	check(t, r.AwaitHome(ctx))
 	url := "http://guest:guest@" + r.Nodes[0].HTTP + "/api/policies/%2F/jobs"
 	policy := fmt.Sprintf(`{"pattern": "^%s$", "apply-to": "queues", "definition": %s}`, celeryQueue, definition)
@@ -102,7 +105,13 @@ func (r *celeryRig) finishOldest() {
 func (r *celeryRig) python(ctx context.Context, n *cluster.Node, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, python, append([]string{"-B"}, args...)...)
 	cmd.Dir = r.tools.sources
-	cmd.Env = append(os.Environ(), "CELERY_BROKER_URL=amqp://guest:guest@"+n.AMQP+"//", "GATE="+r.gate.Addr().String())
+	brokers := "amqp://guest:guest@" + n.AMQP + "//"
+	for _, other := range r.Nodes {
+		if r.failsOver && other != n {
+			brokers += ";amqp://guest:guest@" + other.AMQP + "//"
+		}
+	}
+	cmd.Env = append(os.Environ(), "CELERY_BROKER_URL="+brokers, "GATE="+r.gate.Addr().String())
 	cmd.SysProcAttr = child.KillWithParent(&syscall.SysProcAttr{Setpgid: true})
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // a worker's pool too
 	return cmd
@@ -116,10 +125,10 @@ func (r *celeryRig) publish(ctx context.Context, tenant string, count int) {
 	}
 }
 
-// startWorker runs a worker until the test ends. It knows only the address of n.
+// startWorker runs a worker until the test ends. It connects to n.
 func (r *celeryRig) startWorker(ctx context.Context, n *cluster.Node, name string, slots, prefetchMultiplier int) {
 	ctx, kill := context.WithCancel(ctx)
-	cmd := r.python(ctx, n, "-m", "celery", "--app", "celery_jobs", "worker", "--hostname", name+"@test", "--loglevel", "INFO",
+	cmd := r.python(ctx, n, "-m", "celery", "--app", r.app, "worker", "--hostname", name+"@test", "--loglevel", "INFO",
 		"--concurrency", strconv.Itoa(slots), "--prefetch-multiplier", strconv.Itoa(prefetchMultiplier))
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log

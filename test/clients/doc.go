@@ -6,5 +6,6 @@
 // the "blocked" phase, the nodes raise a disk alarm while all scripts publish. In the "recovery" phase, all scripts connect to one node,
 // and that node is killed.
 //
-// Those tests are in the long tier. The system tier runs Celery workers under the policies for job queues.
+// Those tests are in the long tier, as is a Celery application that runs through a move, a replay and a failover. The system tier
+// runs Celery workers under the policies for job queues.
 package clients
