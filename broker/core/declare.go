@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -229,21 +228,14 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue, revise boo
 // prepareQueueArguments converts and validates q's arguments. It converts nothing below cluster level 4, because an older node would not
 // recognize the converted arguments when the client declares the queue again through that node.
 func prepareQueueArguments(t *topology.Topology, q, existing *topology.Queue) error {
-	if t.Level() < level.Fourth {
-		if existing != nil {
-			return nil
-		}
-		return arguments.CheckJobs(t, q)
-	}
 	var stored topology.Arguments
 	if existing != nil {
 		stored = existing.Arguments
 	}
-	q.Arguments = arguments.Queue.Canonical(q.Arguments, stored)
-	if err := arguments.CheckQueue(q, stored); err != nil || existing != nil {
-		return cmp.Or(err, arguments.CheckScopeLevel(t, q, stored))
+	if t.Level() >= level.Fourth {
+		q.Arguments = arguments.Queue.Canonical(q.Arguments, stored)
 	}
-	return cmp.Or(arguments.CheckRetries(t, q), arguments.CheckJobs(t, q))
+	return arguments.CheckDeclaration(t, q, existing)
 }
 
 // checkDeadLetterAccess checks the permissions that a new or changed queue needs for its dead letter exchange.

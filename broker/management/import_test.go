@@ -88,8 +88,10 @@ func unexpected(notes []definitions.ImportNote, known ...string) []definitions.I
 func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	file := read(t, "definitions-plugins-http-4.2.5.json")
 	unsupported := []string{`invalid JMS selector`, `key "#.a.#.b.#"`}
-	// The queues lax-timeout and lax-tag have invalid arguments, which RabbitMQ 4.2 ignores and the import repairs.
-	repaired := []byte(strings.NewReplacer(`"x-consumer-timeout":"60000"`, `"x-consumer-timeout":60000`, `"x-member-placement-tag":1,`, "").Replace(string(file)))
+	// The queues lax-timeout and lax-tag have invalid arguments, which RabbitMQ 4.2 ignores and the import repairs. It keeps
+	// x-delayed-retry-min, which the export therefore marks.
+	repaired := []byte(strings.NewReplacer(`"x-consumer-timeout":"60000"`, `"x-consumer-timeout":60000`, `"x-member-placement-tag":1,`, "",
+		`"name":"lax-tag"`, `"name":"lax-tag","unchecked_arguments":true`).Replace(string(file)))
 	w := newWorld(t)
 	for range 2 {
 		code, report := w.post("/api/definitions", string(file))

@@ -3,6 +3,7 @@ package management
 import (
 	"encoding/json"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -43,6 +44,30 @@ func (w *ledWorld) publishJobs(q *topology.Queue, keys ...string) {
 }
 
 var uniqueJobs = topology.Arguments{"x-message-deduplication": true, "x-deduplication-scope": "queued"}
+
+func TestAnExportMarksTheStoredArgumentsThatADeclarationWouldRefuse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLedWorld(t)
+		w.jobQueue("valid", uniqueJobs)
+		w.jobQueue("invalid", topology.Arguments{"x-max-unacked": int64(0)})
+		w.steps([]step{
+			{`POST /api/definitions/%2F {"exchanges":[{"name":"x","arguments":{"x-deduplication-scope":"queued"},"unchecked_arguments":true}]}`, 204, ""},
+			{"PUT /api/vhosts/copy", 201, ""},
+		})
+		if _, exact := w.do("GET /api/definitions?exact=true"); strings.Contains(exact, "unchecked_arguments") {
+			t.Errorf("an exact export differs from those of earlier releases: %s", exact)
+		}
+		_, export := w.do("GET /api/definitions/%2F")
+		if strings.Count(export, `"unchecked_arguments":true`) != 2 {
+			t.Errorf("the export must mark one queue and one exchange: %s", export)
+		}
+		export = regexp.MustCompile(`"product_version":"[^"]*"`).ReplaceAllString(export, `"product_version":"0.6.0"`)
+		w.steps([]step{
+			{"POST /api/definitions/copy " + strings.ReplaceAll(export, `"unchecked_arguments":true`, `"unchecked_arguments":false`), 400, `"failed_count":2`},
+			{"POST /api/definitions/copy " + export, 204, ""},
+		})
+	})
+}
 
 func TestQueuesShowTheirJobSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -48,8 +48,8 @@ func TestPoliciesAndRetriesWithoutEffectCauseWarnings(t *testing.T) {
 
 		// A policy can complete the arguments of a new queue, and an existing queue can always be declared again.
 		{[]string{policy("queues", backoff), partial}, ""},
-		{[]string{imported(`"queues":[{"name":"c","arguments":{"x-delayed-retry-min":5}}]`)}, "delayed-retry-type is missing"},
-		{[]string{imported(`"queues":[{"name":"c","arguments":{"x-delayed-retry-min":5}}]`), partial}, "delayed-retry-type is missing"},
+		{[]string{imported(`"queues":[{"name":"c","arguments":{"x-delayed-retry-min":5},"unchecked_arguments":true}]`)}, "delayed-retry-type is missing"},
+		{[]string{imported(`"queues":[{"name":"c","arguments":{"x-delayed-retry-min":5},"unchecked_arguments":true}]`), partial}, "delayed-retry-type is missing"},
 	} {
 		w, got := newWorld(t), ""
 		for _, request := range c.requests {

@@ -51,7 +51,7 @@ var mayImport = map[string][]string{
 	"broker/shovel":                 {"broker/amqpclient", "broker/format10", "broker/forward", "broker/internal/arguments", "broker/internal/linkscope", "broker/internal/origin", "broker/level", "broker/policy", "broker/queue", "broker/topology", "broker/wire", "broker/wire10", "broker/worker"},
 	"broker/management/spec":        {"broker/auth", "broker/federation", "broker/internal/arguments", "broker/pattern", "broker/policy", "broker/shovel", "broker/topology"},
 	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
-	"broker/management/definitions": {"broker/auth", "broker/internal/arguments", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
+	"broker/management/definitions": {"broker/auth", "broker/internal/arguments", "broker/internal/jmstopic", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
 	"broker/internal/jmstopic":  {"broker/filter", "broker/queue", "broker/topology"},
 	"internal/broker/setting":   {"broker/level", "broker/queue"},

@@ -1,11 +1,13 @@
 package arguments
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
@@ -35,6 +37,19 @@ func checkValue(s *setting.Setting, all topology.Arguments) error {
 		return errors.New("is not " + s.Values.Text)
 	}
 	return nil
+}
+
+// CheckDeclaration makes all checks of a queue's arguments that the state machine leaves to the node. existing is nil for a new queue.
+func CheckDeclaration(t *topology.Topology, q, existing *topology.Queue) error {
+	switch {
+	case t.Level() < level.Fourth && existing != nil:
+		return nil
+	case t.Level() < level.Fourth:
+		return CheckJobs(t, q)
+	case existing != nil:
+		return CheckQueue(q, existing.Arguments)
+	}
+	return cmp.Or(CheckQueue(q, nil), CheckRetries(t, q), CheckJobs(t, q))
 }
 
 // CheckQueue refuses a value that the state machine would store and then ignore. It skips void values, which mean "not set", and the values

@@ -3,6 +3,7 @@ package definitions
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
@@ -16,6 +17,15 @@ import (
 // its meaning, even if it had no effect. Restores and migrations may omit the product name, but always pause links.
 func (i *importer) copiesBroker() bool {
 	return i.cfg.PauseLinks || i.file.fromCtl || i.file.Object["product_name"] != nil
+}
+
+// markingVersions matches the releases whose exports have "unchecked_arguments": 0.6.0 and later.
+var markingVersions = regexp.MustCompile(`^v?(0\.([6-9]|\d\d)|[1-9]\d*\.\d)`)
+
+// unchecked reports whether an entry may have arguments that a declaration would refuse, because a broker has stored them.
+func (d definitionsFile) unchecked(e entry) bool {
+	marks := d.String("product_name") == "Warren" && markingVersions.MatchString(d.String("product_version")) && d.Object["exact"] == nil
+	return d.fromRestore || d.fromCtl || (d.Object["product_name"] != nil && !marks) || e.Object["unchecked_arguments"] == true
 }
 
 // prepareArguments returns the arguments with which to declare an entry's queue or exchange, and warns of probable mistakes in them. It
@@ -33,7 +43,7 @@ func (i *importer) prepareArguments(e entry, vhost, name string, kind arguments.
 		}
 		declared = kind.Canonical(declared, stored)
 	})
-	if kind == arguments.Queue {
+	if kind == arguments.Queue && (i.file.unchecked(e) || i.file.fromRabbitMQ()) {
 		var warnings []string
 		declared, warnings = arguments.RepairImported(declared)
 		i.warn(e, warnings...)
@@ -92,7 +102,7 @@ func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool
 }
 
 // warnOfJobs warns of arguments for job queues that have no effect because of the cluster level or another setting. A client's declaration
-// would be refused, but an import must keep the queue. prepareArguments reports invalid values and unsupported queue types.
+// might be refused, but an unchecked entry is kept. prepareArguments reports invalid values and unsupported queue types.
 func (i *importer) warnOfJobs(e entry, vhost, name string) {
 	var warnings []string
 	i.cfg.Topology.View(func(t *topology.Topology) {

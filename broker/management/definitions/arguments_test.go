@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/jmstopic"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -105,6 +106,77 @@ func TestImportDescribesHowAQueueDeduplicates(t *testing.T) {
 	}
 }
 
+const earlierRelease = `"product_name":"Warren","product_version":"0.5.0+2630f0d9",`
+
+func TestImportRefusesWhatADeclarationRefusesUnlessABrokerHasStoredIt(t *testing.T) {
+	const current = `"product_name":"Warren","product_version":"0.6.0+1a2b3c4d",`
+	sources := []struct {
+		start, field          string
+		paused, restore, kept bool
+	}{
+		{},
+		{paused: true},
+		{start: current},
+		{start: `"product_name":"Warren","product_version":"v0.10.1",`},
+		{start: `"product_name":"Warren","product_version":"1.0.0",`},
+		{start: `"rabbit_version":"3.13.0",`},
+		{field: `"unchecked_arguments":false,`},
+		{start: current, field: `"unchecked_arguments":true,`, kept: true},
+		{start: current + `"exact":{},`, kept: true},
+		{start: earlierRelease, kept: true},
+		{start: `"product_name":"Warren","product_version":"dev",`, kept: true},
+		{start: `"product_name":"RabbitMQ","product_version":"4.2.5",`, kept: true},
+		{paused: true, restore: true, kept: true},
+	}
+	for _, c := range []struct{ list, arguments, refused string }{
+		{"queues", `"x-message-deduplication":true,"x-deduplication-scope":"Queued"`, "x-deduplication-scope"},
+		{"queues", `"x-deduplication-scope":"queued"`, "x-deduplication-scope"},
+		{"queues", `"x-max-unacked":0`, "x-max-unacked"},
+		{"queues", `"x-queue-type":"stream","x-max-unacked":3`, "x-max-unacked"},
+		{"queues", `"x-fair-key":"tenant"`, "x-fair-key"},
+		{"queues", `"x-fair-key":"routing-key","x-group-key":"routing-key"`, "x-fair-key"},
+		{"queues", `"x-consumer-timeout-action":"Close"`, "x-consumer-timeout-action"},
+		{"queues", `"x-delivery-limit":"many"`, "x-delivery-limit"},
+		{"queues", `"x-delayed-retry-type":"all"`, "x-delayed-retry"},
+		{"exchanges", `"x-message-deduplication":true,"x-deduplication-scope":"queued"`, "x-deduplication-scope"},
+	} {
+		for _, from := range sources {
+			s := &store{top: topology.New()}
+			cfg := config(s, "/")
+			cfg.PauseLinks, cfg.ServerNamed = from.paused, from.restore
+			file := `{` + from.start + `"` + c.list + `":[{"name":"a",` + from.field + `"arguments":{` + c.arguments + `}}]}`
+			report, err := Import(t.Context(), cfg, []byte(file))
+			exists := s.top.Queue("/", "a") != nil || s.top.Exchange("/", "a") != nil
+			if exists != from.kept || (err == nil) != from.kept {
+				t.Errorf("%s from %+v: it exists: %v; the error is %v", file, from, exists, err)
+			} else if !from.kept {
+				wantNotes(t, report.Failed, c.refused)
+			}
+		}
+	}
+}
+
+func TestImportAcceptsAWrittenValueOnlyIfADeclarationDoes(t *testing.T) {
+	report := importInto(t, "/", `{"policies":[{"name":"p","pattern":"^b$","definition":{"message-deduplication":true}}],
+		"queues":[{"name":"a","arguments":{"x-consumer-timeout":"soon"}},{"name":"b","arguments":{"x-deduplication-scope":"queued","x-max-unacked":"3"}},
+			{"name":"`+jmstopic.QueuePrefix+`q"}],
+		"bindings":[{"source":"`+jmstopic.Exchange+`","destination":"`+jmstopic.QueuePrefix+`q","destination_type":"queue","routing_key":"`+jmstopic.TemporaryPrefix+`1"}]}`)
+	wantNotes(t, report.Failed, "x-consumer-timeout", "temporary JMS topic")
+}
+
+func TestImportOfAnExistingQueueRefusesOnlyANewInvalidValue(t *testing.T) {
+	s := &store{top: topology.New()}
+	for _, c := range []struct {
+		start, value string
+		refused      bool
+	}{{earlierRelease, "0", false}, {"", "0", false}, {"", "-1", true}} {
+		file := `{` + c.start + `"queues":[{"name":"q","arguments":{"x-max-unacked":` + c.value + `}}]}`
+		if _, err := Import(t.Context(), config(s, "/"), []byte(file)); (err != nil) != c.refused {
+			t.Errorf("%s: the error is %v", file, err)
+		}
+	}
+}
+
 func TestImportWarnsOfJobArgumentsThatHaveNoEffect(t *testing.T) {
 	const scope, fair = `"x-deduplication-scope":"queued"`, `"x-fair-key":"routing-key"`
 	policy := func(definition string) string {
@@ -124,7 +196,7 @@ func TestImportWarnsOfJobArgumentsThatHaveNoEffect(t *testing.T) {
 		{level.Known, "", `"x-queue-type":"stream","x-max-unacked":3`, []string{"x-max-unacked has no effect: 3 is not supported"}},
 		{level.Fifth, "", fair + `,"x-max-unacked":3`, []string{"x-max-unacked has no effect until the cluster reaches level 6", "x-fair-key has no effect until"}},
 	} {
-		notes := importQueue(t, c.at, c.start, c.arguments)
+		notes := importQueue(t, c.at, earlierRelease+c.start, c.arguments)
 		if len(notes) != len(c.want) {
 			t.Errorf("%+v: got %q", c, notes)
 		}

@@ -72,7 +72,8 @@ func fromUTF16(file []byte) []byte {
 // definitionsFile is a parsed definitions file of any RabbitMQ version.
 type definitionsFile struct {
 	spec.Object
-	fromCtl bool // written by RabbitMQ's rabbitmqctl
+	fromCtl     bool // written by RabbitMQ's rabbitmqctl
+	fromRestore bool // sent by the restore of a backup, which omits the product name
 }
 
 func parseDefinitions(file []byte) (definitionsFile, error) {
@@ -188,8 +189,8 @@ var entryFields = map[string]string{
 	"global_parameters": "name value",
 	"parameters":        "name vhost component value paused",
 	"policies":          "name vhost pattern apply-to definition priority",
-	"exchanges":         "name vhost type durable auto_delete internal arguments typed_arguments legacy_arguments",
-	"queues":            "name vhost type durable auto_delete arguments typed_arguments legacy_arguments paused declared_by replicas",
+	"exchanges":         "name vhost type durable auto_delete internal arguments typed_arguments legacy_arguments unchecked_arguments",
+	"queues":            "name vhost type durable auto_delete arguments typed_arguments legacy_arguments unchecked_arguments paused declared_by replicas",
 	"bindings":          "source vhost destination destination_type routing_key arguments properties_key typed_arguments reorder",
 }
 

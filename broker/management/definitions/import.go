@@ -119,6 +119,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 	if i.file, err = parseDefinitions(text); err != nil {
 		return err
 	}
+	i.file.fromRestore = i.cfg.ServerNamed // every release's restore sets it
 	i.warnOfUnread()
 	i.superStreams = i.findSuperStreams()
 	list := func(category string) func() []entry {

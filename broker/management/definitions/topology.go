@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
+	"github.com/warrenmq/warren/broker/internal/jmstopic"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
@@ -114,6 +115,9 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	case !supported:
 		return fmt.Errorf("%w; the supported types are %s", topology.CheckDeclared(&x), strings.Join(topology.ExchangeTypes(), ", "))
 	}
+	if err := arguments.CheckExchangeScope(&x); err != nil && old == nil && !i.file.unchecked(e) {
+		return err
+	}
 	legacy, err := i.legacy(e)
 	if err != nil {
 		return err
@@ -196,7 +200,11 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	if !typed && exported == "classic" && q.Type() != exported { // keep a classic queue classic: without x-queue-type, it would get the vhost's different default type
 		q.Arguments[typeArgument] = exported
 	}
+	if !i.file.unchecked(e) {
+		i.cfg.Topology.View(func(t *topology.Topology) { err = arguments.CheckDeclaration(t, &q, old) })
+	}
 	switch {
+	case err != nil:
 	case old == nil && i.full[vhost] != "":
 		return errcode.QueueLimit.Wrap(spec.Invalid(i.full[vhost]))
 	case old == nil:
@@ -280,6 +288,9 @@ func (i *importer) parseBinding(e entry) (b topology.Binding, err error) {
 	b, reason := spec.Binding(topology.Binding{VHost: vhost, Source: text[0], Destination: text[1], ToExchange: text[2] == "exchange"}, e.Object)
 	if reason != "" || b.Source == "" {
 		return b, spec.Invalid(reason) // Invalid("") is nil
+	}
+	if jmstopic.SubscribesToTemporary(&b) && !i.copiesBroker() {
+		return b, spec.Invalid("only its own connection can subscribe to a temporary JMS topic; remove the binding")
 	}
 	b.Arguments = args
 	i.warn(e, arguments.Binding.Warnings(args)...)

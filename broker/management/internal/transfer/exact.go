@@ -48,7 +48,7 @@ type exactArguments struct {
 }
 
 func (q queueDefinition) exact() any {
-	q.Replicas = 0
+	q.Replicas, q.Unchecked = 0, false
 	return struct {
 		queueDefinition
 		exactArguments
@@ -58,6 +58,7 @@ func (q queueDefinition) exact() any {
 }
 
 func (x exchangeDefinition) exact() any {
+	x.Unchecked = false // as for queues: a restore compares the entry with those in the backups of earlier releases
 	return struct {
 		exchangeDefinition
 		exactArguments

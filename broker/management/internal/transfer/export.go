@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/management/internal/accounts"
 	"github.com/warrenmq/warren/broker/management/internal/api"
@@ -113,6 +114,8 @@ type queueDefinition struct {
 	Arguments  map[string]any `json:"arguments"`
 	// Replicas is set unless the queue has the default replica count. RabbitMQ ignores this field.
 	Replicas int `json:"replicas,omitempty"`
+	// Unchecked is set if a declaration would refuse the stored arguments, so that an import accepts them.
+	Unchecked bool `json:"unchecked_arguments,omitempty"`
 
 	stored *topology.Queue
 }
@@ -125,6 +128,7 @@ type exchangeDefinition struct {
 	AutoDelete bool           `json:"auto_delete"`
 	Internal   bool           `json:"internal"`
 	Arguments  map[string]any `json:"arguments"`
+	Unchecked  bool           `json:"unchecked_arguments,omitempty"` // as in queueDefinition
 
 	stored *topology.Exchange
 }
@@ -246,7 +250,8 @@ func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 			list = &d.exclusiveQueues
 		}
 		if !topology.IsReplyQueue(q.Name) {
-			x := queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), 0, q}
+			unchecked := arguments.CheckDeclaration(t, q, nil) != nil
+			x := queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), 0, unchecked, q}
 			count, implied := d.replicas(t, q)
 			if !implied {
 				x.Replicas = count
@@ -259,7 +264,8 @@ func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 	}
 	for _, x := range t.Exchanges(vhost) {
 		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
-			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, message.JSONTable(x.Arguments), x})
+			args, unchecked := message.JSONTable(x.Arguments), arguments.CheckExchangeScope(x) != nil
+			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, args, unchecked, x})
 		}
 	}
 	for _, b := range t.Bindings(vhost) {
