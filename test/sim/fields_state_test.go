@@ -72,6 +72,7 @@ func (f nodeFields) setQueues(s *Script) {
 	s.fillQueue("ranked", wire.Table{"x-max-priority": int32(5)}, "requeued", "claimed")
 	s.fillQueue("restored", nil)
 	s.fillQueue("jobs", uniqueJobs(), "queued")
+	s.fillQueue("waiting", waitingJobs(), "ready")
 	s.fillQueue("unlimited", nil)
 	s.fillQueue("limited", wire.Table{"x-max-length-bytes": int32(999)})
 	s.fillQueue("stream", wire.Table{"x-queue-type": "stream"}, "trimmed", "kept")

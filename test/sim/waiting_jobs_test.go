@@ -3,10 +3,15 @@
 package sim
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/restore"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 func waitingJobs() wire.Table {
@@ -77,6 +82,51 @@ func TestARunningJobsIDStaysFreeThroughAMoveAndAFailover(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if got, want := publisher.windowStats(at, "jobs"), (windowStats{Duplicates: 6, IDs: 6}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
+}
+
+// No job runs after a restore, so each holds its ID again until it is delivered.
+func TestRandomWaitingJobsSurviveBackupAndRestore(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		for seed := range testtier.Size[uint64](3, 30) {
+			rng, name := rand.New(rand.NewPCG(seed, 9)), fmt.Sprint("jobs", seed)
+			s := c.Publisher("client", m)
+			s.fillQueue(name, waitingJobs())
+			var held, ready []string
+			for range 40 {
+				if id := fmt.Sprint(rng.IntN(8)); rng.IntN(3) > 0 || len(ready) == 0 {
+					s.publishIDs("", name, nil, id)
+					if s.AwaitConfirms(time.Second); !slices.Contains(ready, id) {
+						held, ready = append(held, id), append(ready, id)
+					}
+				} else {
+					s.Must(&wire.BasicGet{Queue: name})
+					ready = ready[1:]
+				}
+			}
+			api := restoreNode{m: m}
+			backup := api.must(t, "GET", "/api/warren/backup", "")
+			s.Must(&wire.QueueDelete{Queue: name})
+			if result, _, err := api.restore(t, backup, restore.Options{}); err != nil {
+				t.Fatalf("seed %d: restore: %v: %+v", seed, err, result)
+			}
+			s = c.Publisher("client", m)
+			s.publishIDs("", name, nil, held...)
+			s.AwaitConfirms(time.Second)
+			if got := s.windowStats(m, name).IDs; got != len(held) {
+				t.Errorf("seed %d: %d jobs hold an ID, want %d", seed, got, len(held))
+			}
+			for range held {
+				s.Must(&wire.BasicGet{Queue: name})
+			}
+			s.publishIDs("", name, nil, held[0], held[0])
+			s.AwaitConfirms(time.Second)
+			if got := s.windowStats(m, name).IDs; got != len(held)+1 {
+				t.Errorf("seed %d: while all run, the queue has %d jobs, want %d", seed, got, len(held)+1)
+			}
+			s.Must(&wire.QueueDelete{Queue: name})
 		}
 	})
 }

@@ -44,7 +44,7 @@ func TestArgumentsForJobQueuesThatCannotWorkAreRefused(t *testing.T) {
 	check("q", waiting, "")
 	top.SetLevel(level.Sixth)
 	check("q", waiting, "needs cluster level 7")
-	if q := (&topology.Queue{Arguments: waiting}); CheckScopeLevel(top, q, nil) == nil || CheckScopeLevel(top, q, waiting) != nil {
+	if q := (&topology.Queue{Arguments: waiting}); CheckDeclaration(top, q, new(topology.Queue)) == nil || CheckDeclaration(top, q, q) != nil {
 		t.Error("at level 6, a redeclaration must not change the scope to waiting, but may repeat it")
 	}
 	if p := (&policy.Policy{Definition: map[string]any{"deduplication-scope": "waiting"}}); policy.CheckLevel(p, level.Sixth) == nil || policy.CheckLevel(p, level.Seventh) != nil {
