@@ -38,7 +38,7 @@ func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Chan
 			if set.Operator {
 				effective = operator
 			}
-			if effective != nil && effective.Name == set.Policy.Name {
+			if effective.Includes(set.Policy.Name) {
 				queues = append(queues, q)
 			}
 		}

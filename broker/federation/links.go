@@ -96,13 +96,19 @@ func linksIn(t *topology.Topology, scope linkscope.Scope) (links []*Link) {
 	if len(chosen) == 0 {
 		return nil
 	}
+	selects := func(p *policy.Policy) bool {
+		if _, known := chosen[p]; !known && p.Inherits() { // a merged policy is not among the stored ones
+			chosen[p] = choose(t, vhost, p, upstreams)
+		}
+		return chosen[p] != nil
+	}
 	for _, x := range t.Exchanges(vhost) {
-		if p, _ := t.ExchangePolicies(x); chosen[p] != nil && federates(x) {
+		if p, _ := t.ExchangePolicies(x); selects(p) && federates(x) {
 			links = appendLinks(links, Link{VHost: vhost, Type: ExchangeLink, Name: x.Name, Policy: p.Name}, chosen[p])
 		}
 	}
 	for q, p := range t.EachQueuePolicy(vhost) {
-		if chosen[p] != nil && queueFederates(q) {
+		if selects(p) && queueFederates(q) {
 			links = appendLinks(links, Link{VHost: vhost, Type: QueueLink, Name: q.Name, Policy: p.Name}, chosen[p])
 		}
 	}

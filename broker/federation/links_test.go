@@ -148,6 +148,34 @@ func TestPoliciesChooseUpstreams(t *testing.T) {
 	}
 }
 
+func TestAnInheritedUpstreamFederates(t *testing.T) {
+	d := newDefinitions(t)
+	d.set(UpstreamComponent, "a", `{"uri":"amqp://a"}`)
+	d.set(UpstreamComponent, "b", `{"uri":"amqp://b"}`)
+	d.must(topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "x", Type: topology.Topic}})
+	d.must(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "x", Durable: true, Group: 1}})
+	top := func(key string, v any) {
+		d.must(topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: "top", Pattern: "^x$", Priority: 1, Definition: map[string]any{"inherit": true, key: v}}})
+	}
+	expect := func(upstream string) {
+		t.Helper()
+		if want := fmt.Sprintf("exchange x from %s; queue x from %[1]s", upstream); d.links() != want {
+			t.Errorf("the links are %q, want %q", d.links(), want)
+		}
+	}
+	top("max-unacked", int64(1))
+	d.policy("^x$", `{"federation-upstream":"a"}`)
+	expect("a")
+	d.policy("^x$", `{"federation-upstream":"b"}`)
+	expect("b")
+	top("federation-upstream-pattern", "^a")
+	expect("a")
+	top("max-unacked", int64(1))
+	if d.must(topology.ClearPolicy{VHost: "/", Name: "p"}); d.links() != "" {
+		t.Errorf("without the inherited policy, the links are %q", d.links())
+	}
+}
+
 func TestInternalObjectsAreNotFederated(t *testing.T) {
 	d := newDefinitions(t)
 	d.set(UpstreamComponent, "u", `{"uri":"amqp://u:secret@h"}`)

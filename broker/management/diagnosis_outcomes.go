@@ -274,7 +274,7 @@ func (s *outcomeSource) policies(f *doctor.Finding, operator bool) (list []*poli
 func (s *outcomeSource) silencedBy(f *doctor.Finding) string {
 	for _, operator := range [...]bool{true, false} {
 		if list := s.policies(f, operator); len(list) > 0 && list[0].Silences(f.Kind) {
-			return list[0].Name
+			return list[0].Origin(policy.SilenceKey)
 		}
 	}
 	return ""

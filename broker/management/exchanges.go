@@ -59,7 +59,8 @@ type exchangeJSON struct {
 	Arguments  map[string]any `json:"arguments"`
 	Policy     *string        `json:"policy,omitempty"`
 
-	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
+	KeySources    map[string]keySourceJSON `json:"effective_policy_sources,omitempty"`
+	Deduplication *deduplicationJSON       `json:"deduplication,omitempty"`
 
 	MessageStats statsMap `json:"message_stats,omitempty"`
 	*exchangeDetails
@@ -73,10 +74,10 @@ type exchangeDetails struct {
 }
 
 func showExchange(t *topology.Topology, x *topology.Exchange) exchangeJSON {
-	user, _ := t.ExchangePolicies(x)
+	user, operator := t.ExchangePolicies(x)
 	return exchangeJSON{
 		Name: x.Name, VHost: x.VHost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
-		Arguments: message.JSONTable(x.Arguments), Policy: policyName(user),
+		Arguments: message.JSONTable(x.Arguments), Policy: policyName(user), KeySources: keySources(user, operator),
 		Deduplication: showDeduplication(x.Deduplication(), t.ExchangeAwaitsOptIn(x)),
 	}
 }

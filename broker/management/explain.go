@@ -3,6 +3,7 @@ package management
 import (
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -11,8 +12,10 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // explainJSON lists a queue's settings and their sources.
@@ -29,6 +32,7 @@ type effectJSON struct {
 	Key    string         `json:"key"` // the policy key
 	Value  any            `json:"value"`
 	Source setting.Source `json:"source"`
+	Policy string         `json:"policy,omitempty"` // where the value is from, if a policy inherits
 	// Overruled holds the values that lost to the effective one, keyed by where each was set.
 	Overruled map[setting.Source]any `json:"overruled,omitempty"`
 	Ignored   string                 `json:"ignored,omitempty"` // why the value has no effect
@@ -53,7 +57,7 @@ func explainQueue(t *topology.Topology, q *topology.Queue, hasStore bool) explai
 		for source, v := range e.Overruled {
 			e.Overruled[source] = message.JSONValue(v)
 		}
-		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source, Overruled: e.Overruled, Ignored: e.Ignored}
+		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source, Policy: e.Policy, Overruled: e.Overruled, Ignored: e.Ignored}
 		if e.Ignored == "" {
 			effect.Warning = strings.Join(append(missingTargets(t, q, e, hasStore), e.Warnings...), "; ")
 		}
@@ -88,6 +92,26 @@ func hasUpstream(t *topology.Topology, vhost, expression string) bool {
 	return err == nil && slices.ContainsFunc(t.ParametersIn(vhost), func(p topology.Parameter) bool {
 		return p.Component == federation.UpstreamComponent && re.Match(p.Name)
 	})
+}
+
+// keySources maps each key of an effective definition to its policy. It is nil unless a policy inherits, because the names then say as much.
+func keySources(user, operator *policy.Policy) (sources map[string]keySourceJSON) {
+	if !user.Inherits() && !operator.Inherits() {
+		return nil
+	}
+	for key, v := range policy.Effective(user, operator) {
+		source := keySourceJSON{OperatorPolicy: operator.Origin(key)}
+		if reflect.DeepEqual(v, arguments.Definition(user)[key]) {
+			source = keySourceJSON{Policy: user.Origin(key)}
+		}
+		xmaps.Put(&sources, key, source)
+	}
+	return sources
+}
+
+type keySourceJSON struct {
+	Policy         string `json:"policy,omitempty"`
+	OperatorPolicy string `json:"operator_policy,omitempty"`
 }
 
 // wantsSettings reports whether a request asks for the field effective_settings. The field is optional, because it slows down long lists.

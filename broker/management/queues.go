@@ -111,8 +111,9 @@ type queueJSON struct {
 	MaxUnacked      uint32         `json:"max_unacked,omitempty"`
 	FairKey         string         `json:"fair_key,omitempty"`
 
-	Settings      map[string]any     `json:"effective_settings,omitzero"` // see wantsSettings
-	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
+	KeySources    map[string]keySourceJSON `json:"effective_policy_sources,omitempty"`
+	Settings      map[string]any           `json:"effective_settings,omitzero"` // see wantsSettings
+	Deduplication *deduplicationJSON       `json:"deduplication,omitempty"`
 
 	Group  uint64           `json:"group,omitempty"`  // the queue group of a replicated queue
 	Pinned bool             `json:"pinned,omitempty"` // balancing leaves the queue in its group
@@ -269,8 +270,8 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	}
 	user, operator := t.QueuePolicies(q)
 	j.Policy, j.OperatorPolicy = policyName(user), policyName(operator)
-	if wanted("effective_policy_definition") {
-		j.EffectivePolicy = policy.Effective(user, operator)
+	if wanted("effective_policy_definition") || wanted("effective_policy_sources") {
+		j.EffectivePolicy, j.KeySources = policy.Effective(user, operator), keySources(user, operator)
 		if j.EffectivePolicy == nil {
 			j.EffectivePolicy = map[string]any{}
 		}

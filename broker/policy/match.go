@@ -130,14 +130,8 @@ func compileAt(cluster uint64, expression string) (*pattern.Pattern, error) {
 }
 
 // Match returns the effective policy for a queue or exchange, or nil. The highest priority wins. On a tie, the name that sorts first wins.
-func (s Set) Match(k Kind, name string) *Policy {
-	for c := range s.all {
-		if c.matches(k, name) {
-			return c.policy
-		}
-	}
-	return nil
-}
+// If the winner inherits, the result is a copy of it with the inherited keys.
+func (s Set) Match(k Kind, name string) *Policy { return new(Merger).Match(s, k, name) }
 
 // Match compiles the policies and returns the effective one for a queue or exchange, or nil. Use a Set for repeated lookups.
 func Match(policies []*Policy, k Kind, name string) *Policy { return NewSet(policies).Match(k, name) }
@@ -171,12 +165,15 @@ func KindOf(args map[string]any) Kind {
 	}
 }
 
-// MatchAll returns every policy that matches a queue or exchange. The first is the result of Match, and overrides the others.
+// MatchAll returns every policy that matches a queue or exchange. The first is the result of Match, so it has any inherited keys.
 func (s Set) MatchAll(k Kind, name string) (list []*Policy) {
 	for c := range s.all {
 		if c.matches(k, name) {
 			list = append(list, c.policy)
 		}
+	}
+	if len(list) > 0 {
+		list[0] = new(Merger).Merge(list)
 	}
 	return list
 }

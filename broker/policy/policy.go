@@ -29,6 +29,8 @@ type Policy struct {
 	Priority int64
 	// Definition holds JSON values of type string, int64, float64, bool, nil, []any or map[string]any.
 	Definition map[string]any
+
+	chain []*Policy // set only in an effective policy that is merged from several; see Chain
 }
 
 // Kind is a kind of resource that a policy can apply to.

@@ -15,7 +15,7 @@ import (
 func earlyPolicies(have, want *vhost, changes []policyChange) (early []policyChange, risky bool) {
 	g := newPolicyGroups(have, want, changes)
 	settings := func(v *vhost, q *Queue) queue.Settings {
-		effective := v.policies.ofQueue(q)
+		effective := (&policies{user: v.policies.user, operator: v.policies.operator}).ofQueue(q) // planning must not write to the merger of v
 		return policy.Settings(queue.Settings{}, q.EffectiveArguments(), effective.user, effective.operator)
 	}
 	var harmful, urgent []int

@@ -17,6 +17,7 @@ import (
 type policies struct {
 	user, operator rules
 	effective      effectiveByQueue
+	merger         policy.Merger // only for code that changes the definitions or prepares a change
 }
 
 // effectiveByQueue has no entry for a queue without a matching policy.
@@ -59,12 +60,12 @@ func (r *rules) sorted() []*policy.Policy {
 	return xslices.Map(slices.Sorted(maps.Keys(r.byName)), func(name string) *policy.Policy { return r.byName[name] })
 }
 
-// ofQueue matches a queue against all policies.
+// ofQueue matches a queue against all policies. It uses the merger.
 func (p *policies) ofQueue(q *Queue) effectivePolicies {
 	if q.aside {
 		return effectivePolicies{}
 	}
-	return effectivePolicies{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
+	return effectivePolicies{p.merger.Match(p.user.set, q.kind(), q.Name), p.merger.Match(p.operator.set, q.kind(), q.Name)}
 }
 
 // store sets a queue's effective policies.

@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -89,7 +88,7 @@ func (t *Topology) planReplacement(r replacement) *policyPlan {
 	return p
 }
 
-// moveOf returns false if q keeps its effective policies. Unless q loses the old policy, only the new policy can take over.
+// moveOf returns false if q keeps its effective policies. Unless q loses the old policy or one inherits, only the new policy can take over.
 func (t *Topology) moveOf(p *policyPlan, q *Queue) (move, bool) {
 	t.work++
 	from := p.v.policies.effective[q.ID]
@@ -98,13 +97,15 @@ func (t *Topology) moveOf(p *policyPlan, q *Queue) (move, bool) {
 	if p.operator {
 		winner = &to.operator
 	}
+	loses := p.old != nil && (*winner).Includes(p.old.Name)
+	gains := p.now != nil && (*winner).Blocker(p.now) == nil && p.added.Match(q.kind(), q.Name) != nil
 	switch {
 	case q.aside:
-	case *winner != nil && *winner == p.old:
+	case loses, gains && (p.now.Inherits() || (*winner).Inherits()):
 		t.work += uint64(len(p.v.policies.rules(p.operator).byName) / policiesPerWork)
-		*winner = p.set.Match(q.kind(), q.Name)
-	case p.now != nil && (*winner == nil || p.now.Outranks(*winner)):
-		*winner = cmp.Or(p.added.Match(q.kind(), q.Name), *winner)
+		*winner = p.v.policies.merger.Match(p.set, q.kind(), q.Name)
+	case gains:
+		*winner = p.now
 	}
 	if to == from {
 		return move{}, false

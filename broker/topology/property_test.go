@@ -144,6 +144,9 @@ func randomPolicy(r *rand.Rand) policy.Policy {
 	case 3:
 		p.Definition = map[string]any{"no-such-key": []any{true, nil, 0.5, map[string]any{"a": "b"}}}
 	}
+	if p.Definition != nil && r.IntN(2) == 0 {
+		p.Definition["inherit"] = r.IntN(5) > 0
+	}
 	return p
 }
 

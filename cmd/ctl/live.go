@@ -128,7 +128,7 @@ func listQueues() *command {
 			message_bytes_ram message_bytes_persistent head_message_timestamp disk_reads disk_writes consumers consumer_utilisation
 			consumer_capacity memory state type leader members online oldest_message_age messages_deduplicated deduplication_ids
 			group_key group_keys_owned messages_waiting_for_key message_bytes_local message_bytes_remote group pinned move
-			max_unacked unacked_limit_reached fair_key fair_keys messages_unscanned`),
+			max_unacked unacked_limit_reached fair_key fair_keys messages_unscanned effective_policy_sources`),
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&online, "online", false, "list only queues that have a leader")
 			f.BoolVar(&offline, "offline", false, "list only queues that have no leader")

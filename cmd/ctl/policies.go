@@ -51,7 +51,7 @@ func setPolicy(path, name, short, setting string) *command {
 		use:     name + " [--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>",
 		minArgs: 3, maxArgs: 3, section: policies, tools: inCtl, short: short, long: policyPreviewHelp,
 		flags: func(f *pflag.FlagSet) {
-			f.Int64Var(&priority, "priority", 0, "policy priority; if several policies match, the one with the highest priority applies")
+			f.Int64Var(&priority, "priority", 0, "policy priority; if several policies match, the one with the highest priority applies, with the next one's keys if it inherits")
 			f.StringVar(&applyTo, "apply-to", "all", "objects that the policy applies to: queues, classic_queues, quorum_queues, streams, exchanges or all")
 		},
 		run: func(c *call, args []string) error {

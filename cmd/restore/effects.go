@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/management/spec"
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -84,7 +83,7 @@ func (c effectCheck) checkPolicies() bool {
 			continue
 		}
 		_, user, operator := after.inputs(name)
-		for _, cause := range []*policy.Policy{user, operator} {
+		for _, cause := range slices.Concat(user.Chain(), operator.Chain()) {
 			if id := after.origins[cause].String(); changed[id] {
 				examples[id] = fmt.Sprintf("%v (%s)", name, difference)
 				affected[id]++

@@ -56,6 +56,8 @@ func TestRestoreReportsAConflictIfDefinitionsWouldAffectExistingQueues(t *testin
 		{"a policy", short, other, "sets max-length to 5"},
 		{"an exclusive queue", short, `"exact":{"exclusive_queues":[{"name":"e"}]}`, `queue "e"`},
 		{"a policy that is outranked", short, other + policyOf("a", `"expires":9`), ""},
+		{"a policy that is inherited", short, other + policyOf("a", `"inherit":true,"expires":9`), "sets max-length to 5"},
+		{"a policy that inherits", policyOf("a", `"inherit":true,"max-unacked":2`), other + short, "(sets max-unacked to 2)"},
 		{"a policy that an argument overrides", short, `"queues":[{"name":"other","arguments":{"x-max-length":1}}]`, ""},
 		{"a policy that displaces another", policyOf("a", `"ha-mode":"all"`), other + short, "removes max-length"},
 		{"a policy behind another", `,"policies":[{"name":"a","definition":{"expires":1}},{"name":"b","definition":{"expires":2}}]`, other, "expires to 1"},

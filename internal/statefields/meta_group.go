@@ -63,10 +63,10 @@ var metaGroup = declarations{
 		stored("VHost Source Destination ToExchange RoutingKey Arguments"),
 		stored("Serial").notIn(Backup, "a restore binds again, and keeps the order where routing depends on it"),
 	},
-	"topology.policies":          {stored("user operator"), derived("effective")},
+	"topology.policies":          {stored("user operator"), derived("effective"), local("merger")},
 	"topology.effectivePolicies": {derived("user operator")},
 	"topology.rules":             {stored("byName"), derived("set")},
-	"policy.Policy":              {stored("Name Pattern ApplyTo Priority Definition")},
+	"policy.Policy":              {stored("Name Pattern ApplyTo Priority Definition"), derived("chain")},
 	"policy.Set":                 {derived("ranked")}, // equal sets have equal chunks only if they never had over 64 policies
 	"policy.compiled":            {derived("policy prefix kinds"), local("pattern")},
 	"topology.parameterKey":      {stored("vhost component name")},

@@ -5,6 +5,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"regexp"
 	"strings"
 	"testing"
@@ -121,4 +122,36 @@ func TestPoliciesDoNotDropMessagesDuringRestore(t *testing.T) {
 		}
 		wantBackup(t, takeBackup(node.m, "", nil), map[string]string{"queue a": "next 3: 1 2", "queue b": "next 4: 1 2 3"})
 	})
+}
+
+func TestInheritedKeysSurviveABackup(t *testing.T) {
+	inherited := 0
+	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
+		for seed := range uint64(5) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			node.must(t, "PUT", "/api/vhosts/v", "{}")
+			for i := range 4 {
+				key := []string{"max-length", "max-unacked", "consumer-timeout"}[r.IntN(3)]
+				node.must(t, "PUT", fmt.Sprint("/api/policies/v/p", i), fmt.Sprintf(`{"pattern":"[0-%d]","priority":%d,"definition":{"inherit":%t,%q:%d}}`,
+					r.IntN(4), r.IntN(3), r.IntN(4) > 0, key, 60000+i))
+			}
+			node.must(t, "POST", "/api/definitions/v", `{"queues":[{"name":"q0"},{"name":"q1"},{"name":"q2"}]}`)
+			explain := func() (all string) {
+				for i := range 3 {
+					all += string(node.must(t, "GET", fmt.Sprintf("/api/warren/queues/v/q%d/explain", i), ""))
+				}
+				return all
+			}
+			file, want := node.must(t, "GET", "/api/warren/backup", ""), explain()
+			node.must(t, "DELETE", "/api/vhosts/v", "")
+			if _, _, err := node.restore(t, file, restore.Options{VHost: "v"}); err != nil || explain() != want {
+				t.Fatalf("seed %d: %v\ngot  %s\nwant %s", seed, err, explain(), want)
+			}
+			inherited += strings.Count(want, `"key":"inherit","value":true`)
+			node.must(t, "DELETE", "/api/vhosts/v", "")
+		}
+	})
+	if inherited < 3 {
+		t.Errorf("only %d queues had a policy that inherits", inherited)
+	}
 }

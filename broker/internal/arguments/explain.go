@@ -18,6 +18,7 @@ import (
 type Entry struct {
 	Key string // without the prefix "x-"
 	setting.Result
+	Policy    string                 // the policy or operator policy that the value is from; set only if a policy inherits
 	Overruled map[setting.Source]any // the values that lost to this one
 	Warnings  []string               // why policies with this key are skipped
 }
@@ -73,10 +74,16 @@ func Effective(t *topology.Topology, q *topology.Queue) map[string]any {
 // part is sorted. The first part includes the defaults that decide which messages another setting removes.
 func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 	in, listed := inputs(t, q), make(map[string]bool)
+	user, operator := t.QueuePolicies(q)
+	var bySource map[setting.Source]*policy.Policy
+	if user.Inherits() || operator.Inherits() {
+		bySource = map[setting.Source]*policy.Policy{setting.FromPolicy: user, setting.FromOperatorPolicy: operator}
+	}
 	for _, s := range setting.All() {
 		switch r := resolve(&in, s); {
 		case r.Source != "" && s.Allowed(setting.InPolicy):
-			entries, listed[s.Name()] = append(entries, Entry{Key: s.Key, Result: r, Overruled: overruled(&in, s, r.Source)}), true
+			e := Entry{Key: s.Key, Result: r, Policy: bySource[r.Source].Origin(s.Key), Overruled: overruled(&in, s, r.Source)}
+			entries, listed[s.Name()] = append(entries, e), true
 		case r.Source == "" && in.DefaultMatters(s):
 			entries = append(entries, Entry{Key: s.Key, Result: setting.Result{Value: s.Default, Source: setting.FromDefault}})
 		}
@@ -92,7 +99,6 @@ func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 			entries = append(entries, Entry{Key: strings.TrimPrefix(name, "x-"), Result: r})
 		}
 	}
-	user, operator := t.QueuePolicies(q)
 	// A key that is already listed is not repeated, because released clients index the entries by key.
 	for _, e := range append(skippedKeys(t, q, setting.FromPolicy, user), skippedKeys(t, q, setting.FromOperatorPolicy, operator)...) {
 		if i := slices.IndexFunc(entries, func(other Entry) bool { return other.Key == e.Key }); i < 0 {
@@ -142,16 +148,16 @@ func whyIgnored(in *setting.Inputs, name string) string {
 
 // skippedKeys lists the keys of the policy that would be effective for q, if q's type supported all of them.
 func skippedKeys(t *topology.Topology, q *topology.Queue, source setting.Source, effective *policy.Policy) (entries []Entry) {
-	kind, best := policy.KindOf(q.Arguments), effective
+	kind, best := policy.KindOf(q.Arguments), (*policy.Policy)(nil)
 	for _, p := range t.Policies(q.VHost, source == setting.FromOperatorPolicy) {
-		if len(p.UnsupportedKeys(kind)) == 0 || (best != nil && !p.Outranks(best)) {
+		if len(p.UnsupportedKeys(kind)) == 0 || effective.Blocker(p) != nil || (best != nil && !p.Outranks(best)) {
 			continue
 		}
 		if policy.NewSetAt(t.Level(), []*policy.Policy{{Pattern: p.Pattern, ApplyTo: p.ApplyTo}}).Match(kind, q.Name) != nil {
 			best = p
 		}
 	}
-	if best == effective {
+	if best == nil {
 		return nil
 	}
 	reason := fmt.Sprintf("%v ignore the whole %s %q, because it has %s",

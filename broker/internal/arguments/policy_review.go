@@ -48,7 +48,19 @@ func (r *PolicyReview) Warnings(operator bool, name string) []string {
 	if p == nil {
 		return nil
 	}
-	return append(r.skipped(operator, p), r.retries(operator, p)...)
+	return slices.Concat(r.skipped(operator, p), r.retries(operator, p), r.conflicts(operator, p))
+}
+
+// conflicts warns of the first queue for which p and the other policies of its chain have keys that exclude each other.
+func (r *PolicyReview) conflicts(operator bool, p *policy.Policy) []string {
+	for _, k := range queueKinds {
+		for _, q := range r.queues[k.kind] {
+			if merged := r.effective(operator, q); merged.Inherits() && merged.Includes(p.Name) && merged.Conflict() != "" {
+				return []string{fmt.Sprintf("with inherit, not all keys work in queues such as %.100q: %s", q.Name, merged.Conflict())}
+			}
+		}
+	}
+	return nil
 }
 
 func (r *PolicyReview) effective(operator bool, q *topology.Queue) *policy.Policy {
@@ -94,7 +106,7 @@ func includingClassic(p *policy.Policy) *policy.Policy {
 func (r *PolicyReview) wouldApplyTo(operator bool, p *policy.Policy, kind policy.Kind) (names []string) {
 	pattern := policy.NewSetAt(r.t.Level(), []*policy.Policy{{Pattern: p.Pattern}})
 	for _, q := range r.queues[kind] {
-		if now := r.effective(operator, q); (now == nil || p.Outranks(now)) && pattern.Match(kind, q.Name) != nil {
+		if r.effective(operator, q).Blocker(p) == nil && pattern.Match(kind, q.Name) != nil {
 			names = append(names, q.Name)
 		}
 	}
@@ -113,7 +125,7 @@ func (r *PolicyReview) retries(operator bool, p *policy.Policy) (warnings []stri
 	affected, applies := make(map[string][]string), false
 	for _, k := range queueKinds {
 		for _, q := range r.queues[k.kind] {
-			if r.effective(operator, q) == p {
+			if r.effective(operator, q).Includes(p.Name) {
 				applies = true
 				for _, warning := range RetryWarnings(r.t, q) {
 					affected[warning] = append(affected[warning], q.Name)

@@ -220,12 +220,13 @@ func windowValues(unit string, most int64) Values {
 	return integers(1, most, fmt.Sprintf("a number of %s from 1 to %d", unit, most)).lenient()
 }
 
-// The keys that package policy exports as constants.
+// The keys that other packages need as constants.
 const (
 	LocalMaxAgeKey     = "local-max-age"
 	LocalMaxBytesKey   = "local-max-length-bytes"
 	TargetGroupSizeKey = "target-group-size"
 	IncludeClassicKey  = "include-classic-queues"
+	InheritKey         = "inherit"
 	SilenceKey         = "silence-findings"
 )
 
@@ -301,6 +302,10 @@ var (
 	_ = define(Setting{
 		Key: IncludeClassicKey, Description: "Applies a policy with keys for quorum queues to classic queues too",
 		Values: booleans(), In: inPolicies, Queues: allTypes, Level: level.Fifth, Auxiliary: true,
+	})
+	_ = define(Setting{
+		Key: InheritKey, Description: "Adds a policy's keys to those of the policy that it would displace. Its own keys win",
+		Values: booleans(), In: inPolicies, Queues: allTypes, Level: level.Seventh, Auxiliary: true,
 	})
 	_ = define(Setting{
 		Key: SilenceKey, Description: "The findings that doctor does not count for a queue or an exchange",

@@ -44,7 +44,7 @@ func (f *Facts) explainByPolicies(x *Finding) {
 				x.Evidence = append(slices.Clip(x.Evidence), fmt.Sprintf(
 					"%s %q (priority %d) sets %s, but has no effect here, because policy %q (priority %d) applies instead.",
 					noun, overridden.Name, overridden.Priority, list(keys), effective.Name, effective.Priority))
-				x.Remedy = fmt.Sprintf("Policies are not merged. If policy %q is meant to apply, raise its priority, or copy its keys to policy %q. Otherwise: %s",
+				x.Remedy = fmt.Sprintf("Policies are merged only with \"inherit\": true. If policy %q is meant to apply, raise its priority, or copy its keys to policy %q. Otherwise: %s",
 					overridden.Name, effective.Name, x.Remedy)
 				return
 			}
@@ -59,7 +59,7 @@ func lostKeys(x *Finding, effective, overridden *policy.Policy) (keys []string) 
 			keys = append(keys, key)
 		}
 	}
-	if overridden.Silences(x.Kind) {
+	if overridden.Silences(x.Kind) && !effective.Silences(x.Kind) {
 		keys = append(keys, policy.SilenceKey)
 	}
 	return keys

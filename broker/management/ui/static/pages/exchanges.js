@@ -73,7 +73,9 @@ export function OneExchange({ name: [vhost, name] }) {
     </div>
     <${Section} title="Details">
       <${Facts} of=${[
-        ["Virtual host", vhost], ["Type", x.type], ["Policy", x.policy], ["Arguments", html`<${Arguments} of=${x.arguments} />`],
+        ["Virtual host", vhost], ["Type", x.type], ["Policy", x.policy],
+        ...(x.effective_policy_sources ? [["Policy keys", Object.entries(x.effective_policy_sources).map(([key, from]) => `${key} from ${from.policy ?? from.operator_policy}`).join(", ")]] : []),
+        ["Arguments", html`<${Arguments} of=${x.arguments} />`],
         ...deduplicationFacts(x),
         ["Message rate in", rate(x.message_stats?.publish_in_details?.rate || 0)], ["Message rate out", rate(x.message_stats?.publish_out_details?.rate || 0)],
         x.messages_delayed !== undefined && ["Delayed", `${count(x.messages_delayed)}, ${trend(x.messages_delayed_details.rate)}`],

@@ -125,7 +125,7 @@ export function Settings({ q, vhost, name }) {
   const ignored = data?.settings.filter((s) => s.ignored) ?? [];
   const shown = [
     { name: "Setting", show: (s) => html`<code>${s.key}</code>` }, { name: "Value", show: (s) => html`${typeof s.value === "string" ? s.value : JSON.stringify(s.value)}${s.warning && html`<div class="reason">${s.warning}</div>`}` },
-    { name: "Source", show: (s) => html`${s.source}${s.overruled && html`<small>overrides ${Object.entries(s.overruled).map(([who, v]) => `${v} (${who})`).join(", ")}</small>`}` },
+    { name: "Source", show: (s) => html`${s.source}${s.policy && html` <code>${s.policy}</code>`}${s.overruled && html`<small>overrides ${Object.entries(s.overruled).map(([who, v]) => `${v} (${who})`).join(", ")}</small>`}` },
   ];
   return html`
     <${Section} title="Effective settings">

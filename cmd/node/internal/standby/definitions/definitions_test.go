@@ -169,6 +169,9 @@ func randomCommand(r *rand.Rand) topology.Command {
 	p := policy.Policy{Name: pick(r, "p", "r"), Pattern: pick(r, "", "^q[12]", "kept"), ApplyTo: policy.All, Priority: r.Int64N(2),
 		Definition: pick(r, map[string]any{"max-length": r.Int64N(3)}, map[string]any{"alternate-exchange": "a"},
 			map[string]any{"expires": int64(9)}, map[string]any{"dead-letter-exchange": pick(r, "a", "b")})}
+	if r.IntN(2) == 0 {
+		p.Definition["inherit"] = true
+	}
 	shovel := topology.Parameter{VHost: vhost, Component: topology.ShovelComponent, Name: pick(r, "s", "t"), Value: r.Int64N(3)}
 	switch r.IntN(12) {
 	case 0:

@@ -77,6 +77,14 @@ func TestEachQueueHasItsEarlierOrItsPresentSettingsDuringACatchUp(t *testing.T) 
 		"a new dead-letter exchange saves expired messages": {
 			nil, changes{setPolicy("a", "^a", 0, keys{"dead-letter-exchange": "x"})}, []queue.ID{1},
 		},
+		"the loss of an inherited dead-letter exchange waits": {
+			changes{setPolicy("top", "^a", 1, keys{"inherit": true, "message-ttl": int64(5)}), setPolicy("low", "^a", 0, keys{"dead-letter-exchange": "x"})},
+			changes{topology.ClearPolicy{VHost: "/", Name: "low"}}, nil,
+		},
+		"an inherited dead-letter exchange saves expired messages": {
+			changes{setPolicy("top", "^a", 1, keys{"inherit": true, "message-ttl": int64(5)})},
+			changes{setPolicy("low", "^a", 0, keys{"dead-letter-exchange": "x"})}, []queue.ID{1},
+		},
 		"a longer retention cannot wait": {
 			changes{setPolicy("s", "^s", 0, keys{"max-age": "1h"})},
 			changes{setPolicy("s", "^s", 0, keys{"max-age": "2h", "max-length-bytes": int64(9)})}, []queue.ID{3},
