@@ -66,6 +66,7 @@ func randomPolicyChange(r *rand.Rand, t *topology.Topology) (change, name string
 	if operator {
 		path, more = "/api/operator-policies/%2F/"+name, ""
 	}
+	more += pick("", `,"inherit":true`)
 	if t.Policy("/", operator, name) != nil && r.IntN(3) == 0 {
 		return "DELETE " + path, name, operator
 	}
@@ -118,7 +119,7 @@ func queuesWithPolicy(t *topology.Topology, operator bool, name string) (names [
 		if operator {
 			p = byOperator
 		}
-		if p != nil && p.Name == name {
+		if p.Includes(name) {
 			names = append(names, q.Name)
 		}
 	}
@@ -144,7 +145,7 @@ func TestPolicyPreviewOfEachLimit(t *testing.T) {
 		{"s", `"max-length-bytes":1`, "No messages would be removed.", 0},
 		{"s", stream + `"max-length-bytes":4`, "An estimated 20 messages in segments above the limit of 4 bytes", 20},
 		{"s", stream + `"max-age":"2s"`, "An unknown number of messages (at most 25) in segments older than 2s", 20},
-		{"s", stream + `"max-age":"1h"`, "No messages would be removed.", 0},
+		{"s", stream + `"max-age":"1h"`, "1 queue could lose messages or be deleted later.", 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newLedWorld(t)
@@ -228,6 +229,7 @@ func TestPolicyPreviewRefusesWhatTheChangeRefuses(t *testing.T) {
 		{"maker", "PUT /api/policies/none/p" + valid},
 		{"maker", "DELETE /api/policies/%2F/none"},
 		{"maker", `PUT /api/policies/%2F/p {"pattern":"(","definition":{"max-lenght":1}}`},
+		{"maker", `PUT /api/policies/%2F/p {"pattern":"","definition":{"inherit":true}}`},
 		{"maker", `PUT /api/policies/%2F/p {"pattern":"","definition":{"max-unacked":1}}`}, // needs level 6
 	} {
 		got, want := w.as(c[0], previewRequest(c[1])), w.as(c[0], c[1])
@@ -247,4 +249,81 @@ func TestQueueSettingsComeFromTheDescriptors(t *testing.T) {
 		{get, 200, `"places":["policy"],"applies_to":["exchange"]}`},
 		{get, 200, `"unavailable":"max-unacked `},
 	})
+}
+
+func TestInheritShowsWhereEachKeyComesFrom(t *testing.T) {
+	w := newWorld(t)
+	declare(t, w, "q")
+	const put = "PUT /api/policies/%2F/"
+	limit := func(more string) string {
+		return put + `limit {"pattern":"^q|^amq.topic","priority":1,"definition":{"max-unacked":1` + more + `}}`
+	}
+	const inherit = `,"inherit":true`
+	w.steps([]step{
+		{put + `base {"pattern":"^q|^amq.topic","definition":{"group-key":"group-id","max-length":9}}`, 201, ""},
+		{previewRequest(limit("")), 200, `"offer_inherit":true`},
+		{previewRequest(limit(`,"group-key":"group-id","max-length":9`)), 200, `"offer_inherit":false`},
+		{previewRequest(limit(inherit)), 200, `"displaced":[]`},
+		{previewRequest(limit(inherit)), 200, `"sources":{"group-key":"base","max-length":"base","max-unacked":"limit"}`},
+		{previewRequest(limit(inherit + `,"fair-key":"routing-key"`)), 200, "fair-key cannot be combined with group-key"},
+		{limit(inherit), 201, ""},
+		{`PUT /api/operator-policies/%2F/cap {"pattern":"^q","definition":{"max-length":5,"max-unacked":7}}`, 201, ""},
+		{"GET /api/queues/%2F/q", 200, `"effective_policy_definition":{"group-key":"group-id","inherit":true,"max-length":5,"max-unacked":1}`},
+		{"GET /api/queues/%2F/q", 200, `{"group-key":{"policy":"base"},"inherit":{"policy":"limit"},"max-length":{"operator_policy":"cap"},"max-unacked":{"policy":"limit"}}`},
+		{"GET /api/exchanges/%2F/amq.topic", 200, `"max-length":{"policy":"base"}`},
+		{"GET /api/warren/queues/%2F/q/explain", 200, `{"key":"group-key","value":"group-id","source":"policy","policy":"base"}`},
+		{"GET /api/policies/%2F/limit", 200, `"definition":{"inherit":true,"max-unacked":1}`},
+		{previewRequest("DELETE /api/policies/%2F/base"), 200, `"keys":["group-key","max-length"]`},
+		{previewRequest(limit("")), 200, `"offer_inherit":true`},
+	})
+	w.health.MetadataReady = true
+	w.addUser("maker", "policymaker", "/")
+	if got := w.as("maker", limit(inherit+`,"fair-key":"routing-key"`)); !strings.Contains(fmt.Sprint(got.Header()), "fair-key cannot be combined") {
+		t.Errorf("a conflict gives no warning: %d %v", got.Code, got.Header())
+	}
+}
+
+func TestInheritIsNotOfferedBelowLevel7(t *testing.T) {
+	w := newWorld(t)
+	w.top.SetLevel(level.Sixth)
+	w.steps([]step{
+		{`PUT /api/policies/%2F/b {"pattern":"","definition":{"expires":9}}`, 201, ""},
+		{`POST /api/policies/%2F/a/preview {"pattern":"","definition":{"max-length":9}}`, 200, `"offer_inherit":false`},
+		{`PUT /api/policies/%2F/a {"pattern":"","definition":{"max-length":9,"inherit":true}}`, 400, "needs cluster level 7"},
+	})
+}
+
+// A backup holds the exact export.
+func TestInheritSurvivesAnExportAndItsImport(t *testing.T) {
+	merged := 0
+	for seed := range uint64(20) {
+		source, r := newWorld(t), rand.New(rand.NewPCG(seed, 2))
+		declare(t, source, "q1", "q2", "q5")
+		for range 12 {
+			change, _, _ := randomPolicyChange(r, source.top)
+			if code, body := source.do(change); code >= 300 {
+				t.Fatalf("%s: %d %s", change, code, body)
+			}
+		}
+		for _, query := range []string{"", "?exact=true"} {
+			target := newWorld(t)
+			_, export := source.do("GET /api/definitions" + query)
+			if code, body := target.do("POST /api/definitions " + export); code >= 300 {
+				t.Fatalf("seed %d: %d %s", seed, code, body)
+			}
+			for _, q := range source.top.Queues("/") {
+				request := "GET /api/warren/queues/%2F/" + q.Name + "/explain"
+				_, want := source.do(request)
+				if _, got := target.do(request); got != want {
+					t.Fatalf("seed %d: got %s, want %s", seed, got, want)
+				}
+				if user, _ := source.top.QueuePolicies(q); len(user.Chain()) > 1 {
+					merged++
+				}
+			}
+		}
+	}
+	if merged < 10 {
+		t.Errorf("only %d queues had merged policies", merged)
+	}
 }

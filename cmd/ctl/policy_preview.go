@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -14,19 +15,20 @@ import (
 )
 
 const policyPreviewHelp = "With --dry-run, the node checks the policy and changes nothing. It shows the queues and exchanges that the policy " +
-	"would apply to, the policies that it would displace, and the messages that it would remove."
+	"would apply to, the policies that it would displace, and the messages that it would remove at once or later."
 
 // policyPreview holds the parts of a node's preview that are printed as text.
 type policyPreview struct {
-	Applies                       policyTargets
-	Displaced, Outranked, Skipped []struct {
+	Applies                               policyTargets
+	Merged, Displaced, Outranked, Skipped []struct {
 		Detail string
 		policyTargets
 	}
 	Unlisted        int
-	Removal         struct{ Summary string }
-	Removals        []struct{ Queue, Setting, Detail string }
-	RemovalsOmitted int `json:"removals_omitted"`
+	Removal         struct{ Summary, Unchecked string }
+	Removals        []struct{ Queue, Exchange, Setting, Detail string }
+	OfferInherit    bool `json:"offer_inherit"`
+	RemovalsOmitted int  `json:"removals_omitted"`
 	Warnings        []string
 }
 
@@ -75,19 +77,23 @@ func (p *policyPreview) text(sets bool) string {
 	} else if sets {
 		b.WriteString("Would apply to no existing queue or exchange.\n")
 	}
-	for _, g := range slices.Concat(p.Displaced, p.Outranked, p.Skipped) {
+	for _, g := range slices.Concat(p.Merged, p.Displaced, p.Outranked, p.Skipped) {
 		g.write(&b, g.Detail)
 	}
 	if p.Unlisted > 0 {
 		fmt.Fprintf(&b, "Other policies are displaced or win for %d more queues and exchanges.\n", p.Unlisted)
 	}
+	if p.OfferInherit {
+		b.WriteString(`To keep the displaced keys, add "inherit": true to the definition.` + "\n")
+	}
 	b.WriteString(p.Removal.Summary + "\n")
 	for _, r := range p.Removals {
-		fmt.Fprintf(&b, " * %q (%s): %s.\n", r.Queue, r.Setting, r.Detail)
+		fmt.Fprintf(&b, " * %q (%s): %s.\n", r.Queue+r.Exchange, r.Setting, r.Detail)
 	}
 	if p.RemovalsOmitted > 0 {
 		fmt.Fprintf(&b, " * and %d more\n", p.RemovalsOmitted)
 	}
+	b.WriteString(cmp.Or(p.Removal.Unchecked, "Not checked: later removals, which this node's release does not predict.") + "\n")
 	return b.String() + "Dry run: nothing was changed."
 }
 

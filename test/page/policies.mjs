@@ -112,6 +112,36 @@ async function aBacklogAfterThePreviewNeedsAConfirmation() {
   await holds("failed", 91);
 }
 
+async function aLostRouteNeedsAConfirmationOrIsInherited() {
+  await channel.assertQueue("wait", { arguments: { "x-queue-type": "quorum" } });
+  await publish("wait", 20);
+  await api("PUT", "policies/%2F/" + encodeURIComponent("<b>retry"), { pattern: "^wait$", definition: { "dead-letter-exchange": "amq.fanout" } });
+  await button("Add", page).click();
+  await field("Name").fill("limit");
+  await field("Pattern").fill("^wait");
+  await field("Priority").fill("1");
+  await insert("max-unacked");
+  await field("max-unacked").fill("10");
+  await button("Preview").click();
+  for (const text of ["1 queue could lose messages", "loses its present dead-letter route, and holds 20 messages", "Not checked:"]) await dialog.getByText(text).waitFor();
+  await field("Type limit to confirm").waitFor();
+  assert.ok(await button("Save").isDisabled());
+  await fitsBothScreens("policy-lost-route");
+
+  await button("Keep the displaced keys").click();
+  await dialog.getByText('dead-letter-exchange from "<b>retry", max-unacked from "limit"').waitFor();
+  await dialog.getByText("No messages would be removed.").waitFor();
+  assert.equal(await field("inherit").inputValue(), "true");
+  await fitsBothScreens("policy-inherit");
+  await button("Save").click();
+  await closed();
+
+  await page.goto(url + "/#/queues/%2F/wait?tab=settings");
+  for (const name of [/^dead-letter-exchange amq.fanout policy <b>retry/, /^max-unacked 10 policy limit/]) await page.getByRole("row", { name }).waitFor();
+  if (pictures) await page.screenshot({ path: `${pictures}/policy-sources.png` });
+  await page.goto(url + "/#/policies");
+}
+
 async function editingKeepsLargeNumbers() {
   await button("Add", page).click();
   await field("Name").fill("large");
@@ -178,6 +208,7 @@ try {
   await aPreviewEqualsTheEffect();
   await aDeletionLetsAnotherPolicyApply();
   await aBacklogAfterThePreviewNeedsAConfirmation();
+  await aLostRouteNeedsAConfirmationOrIsInherited();
   await editingKeepsLargeNumbers();
   await switchingLosesNothing();
   assert.deepEqual(errors, []);

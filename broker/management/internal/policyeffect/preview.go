@@ -1,12 +1,14 @@
 package policyeffect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
@@ -31,7 +33,8 @@ type Counter func([]*topology.Queue) map[queue.ID]Backlog
 // Preview returns the effect of a valid change. It fails only if ctx ends.
 func Preview(ctx context.Context, defs api.Catalog, c Change, count Counter) (*PolicyPreview, error) {
 	s := scan{Change: c, arrivals: newArrivals(), preview: &PolicyPreview{
-		Displaced: []PolicyGroup{}, Outranked: []PolicyGroup{}, Skipped: []PolicyGroup{}, Removals: []PolicyRemoval{}, Warnings: []string{},
+		Displaced: []PolicyGroup{}, Outranked: []PolicyGroup{}, Skipped: []PolicyGroup{}, Merged: []PolicyGroup{},
+		Removals: []PolicyRemoval{}, Warnings: []string{},
 	}}
 	var queues []*topology.Queue
 	var exchanges []*topology.Exchange
@@ -39,6 +42,10 @@ func Preview(ctx context.Context, defs api.Catalog, c Change, count Counter) (*P
 		queues, exchanges, s.preview.Exists = t.Queues(c.VHost), t.Exchanges(c.VHost), t.Policy(c.VHost, c.Operator, c.Name) != nil
 		if c.Policy != nil {
 			s.selected = policy.NewSetAt(t.Level(), []*policy.Policy{{Pattern: c.Policy.Pattern, ApplyTo: c.Policy.ApplyTo}})
+		}
+		if c.Policy != nil && !c.Policy.Inherits() && t.Level() >= level.Seventh {
+			s.inheriting = new(*c.Policy)
+			s.inheriting.Definition = map[string]any{setting.InheritKey: true}
 		}
 	})
 	for batch := range slices.Chunk(queues, batchSize) {
@@ -53,8 +60,7 @@ func Preview(ctx context.Context, defs api.Catalog, c Change, count Counter) (*P
 	for batch := range slices.Chunk(exchanges, batchSize) {
 		defs.View(func(t *topology.Topology) {
 			for _, x := range batch {
-				user, operator := t.ExchangePolicies(x)
-				s.choose(t, object{policy.Exchange, x.Name}, *s.side(&user, &operator))
+				s.examineExchange(t, x)
 			}
 		})
 	}
@@ -73,9 +79,11 @@ func (o object) isExchange() bool { return o.kind == policy.Exchange }
 // scan builds one preview.
 type scan struct {
 	Change
-	selected policy.Set // the new policy without its keys, so that it also matches the queues that skip it
-	arrivals arrivals
-	preview  *PolicyPreview
+	selected   policy.Set     // the new policy without its keys, so that it also matches the queues that skip it
+	inheriting *policy.Policy // the new policy with inherit as its only key; nil if that key cannot be offered
+	merger     policy.Merger
+	arrivals   arrivals
+	preview    *PolicyPreview
 }
 
 // side returns the kind of policy that changes.
@@ -119,6 +127,18 @@ func (s *scan) examineQueues(defs api.Catalog, batch []*topology.Queue) (endange
 	return endangered
 }
 
+// examineExchange records the new policy of an exchange, and a change to the route of its unroutable messages.
+func (s *scan) examineExchange(t *topology.Topology, x *topology.Exchange) {
+	user, operator := t.ExchangePolicies(x)
+	before, had := policy.Alternate(x.Arguments, user, operator)
+	winner := s.side(&user, &operator)
+	*winner = s.choose(t, object{policy.Exchange, x.Name}, *winner)
+	if after, has := policy.Alternate(x.Arguments, user, operator); had && (!has || after != before) {
+		detail := fmt.Sprintf("Unroutable messages would no longer go to the exchange %q, and can be discarded", before)
+		s.preview.addRemovals([]PolicyRemoval{{Exchange: &x.Name, Setting: setting.AlternateExchange.Key, Later: true, Detail: detail}})
+	}
+}
+
 func (s *scan) countRemovals(endangered []transition, count Counter) {
 	if len(endangered) == 0 {
 		return
@@ -138,25 +158,31 @@ func (s *scan) countRemovals(endangered []transition, count Counter) {
 
 // choose returns an object's effective policy after the change, and records it. Either policy may be nil.
 func (s *scan) choose(t *topology.Topology, o object, current *policy.Policy) *policy.Policy {
-	p, next := s.preview, current
-	if current != nil && current.Name == s.Name {
-		next = s.runnerUp(t, o)
-	}
+	p, others := s.preview, s.others(t, o, current)
+	next := s.merger.Merge(others)
 	if s.selected.Match(o.kind, o.name) != nil {
-		switch keys := s.Policy.UnsupportedKeys(o.kind); {
-		case next != nil && next.Outranks(s.Policy):
-			p.group(&p.Outranked, outrankedBy(next, s.Policy), o)
+		switch keys, winner := s.Policy.UnsupportedKeys(o.kind), next.Blocker(s.Policy); {
+		case winner != nil:
+			p.group(&p.Outranked, outrankedBy(winner, s.Policy), o)
 		case len(keys) > 0:
 			detail := fmt.Sprintf("Skipped by %v, which ignore a whole policy that has %s", queueTypes[o.kind], strings.Join(keys, ", "))
 			p.group(&p.Skipped, PolicyGroup{Keys: keys, Detail: detail}, o)
 		default:
-			next = s.Policy
+			next = s.merger.Merge(append(slices.Clip(others), s.Policy))
 			p.Applies.add(o)
 		}
 	}
-	if current != nil && next != current {
-		if g, matters := displacement(current, next); matters {
-			p.group(&p.Displaced, g, o)
+	if slices.Equal(next.Chain(), current.Chain()) {
+		return current
+	}
+	if len(next.Chain()) > 1 {
+		p.group(&p.Merged, origins(next), o)
+	}
+	if g, matters := displacement(current, next); matters {
+		p.group(&p.Displaced, g, o)
+		if s.inheriting != nil && next.Includes(s.Name) {
+			inherited := s.merger.Merge(append(others, s.inheriting))
+			p.OfferInherit = p.OfferInherit || slices.ContainsFunc(g.Keys, func(key string) bool { return inherited.Origin(key) != "" })
 		}
 	}
 	return next
@@ -164,9 +190,33 @@ func (s *scan) choose(t *topology.Topology, o object, current *policy.Policy) *p
 
 var queueTypes = map[policy.Kind]setting.Types{policy.ClassicQueue: setting.Classic, policy.QuorumQueue: setting.Quorum, policy.Stream: setting.Stream}
 
-// runnerUp returns the policy that an object would have without the one that changes, or nil.
-func (s *scan) runnerUp(t *topology.Topology, o object) *policy.Policy {
-	return xslices.Find(t.MatchingPolicies(s.VHost, s.Operator, o.kind, o.name), func(p *policy.Policy) bool { return p.Name != s.Name })
+// others returns the stored policies that can apply to an object, apart from the one that changes.
+func (s *scan) others(t *topology.Topology, o object, current *policy.Policy) []*policy.Policy {
+	if !current.Includes(s.Name) {
+		return slices.Clone(current.Chain())
+	}
+	matching := t.MatchingPolicies(s.VHost, s.Operator, o.kind, o.name)
+	matching[0] = matching[0].Chain()[0]
+	return slices.DeleteFunc(matching, func(p *policy.Policy) bool { return p.Name == s.Name })
+}
+
+// origins describes where the keys of a merged policy come from.
+func origins(merged *policy.Policy) PolicyGroup {
+	g := PolicyGroup{Policy: merged.Name, Sources: make(map[string]string)}
+	var parts []string
+	for _, key := range settingKeys(merged) {
+		g.Sources[key] = merged.Origin(key)
+		parts = append(parts, fmt.Sprintf("%s from %q", key, g.Sources[key]))
+	}
+	g.Detail = "The policies add up to " + cmp.Or(strings.Join(parts, ", "), "no setting")
+	if conflict := merged.Conflict(); conflict != "" {
+		g.Detail += ". Not all of them work: " + conflict
+	}
+	return g
+}
+
+func settingKeys(p *policy.Policy) []string {
+	return slices.DeleteFunc(api.SortedKeys(p.Definition), func(key string) bool { return key == setting.InheritKey })
 }
 
 func outrankedBy(winner, loser *policy.Policy) PolicyGroup {
@@ -177,19 +227,22 @@ func outrankedBy(winner, loser *policy.Policy) PolicyGroup {
 	return PolicyGroup{Policy: winner.Name, Detail: fmt.Sprintf("Loses to the policy %q, which %s", winner.Name, reason)}
 }
 
-// displacement describes the step from one policy to the next, which may be nil. An edit that drops no key does not matter.
+// displacement describes the step between two policies, of which either may be nil. A policy that still applies matters only if keys are lost.
 func displacement(old, next *policy.Policy) (g PolicyGroup, matters bool) {
+	if old == nil {
+		return g, false
+	}
 	g.Policy = old.Name
-	for _, key := range api.SortedKeys(old.Definition) {
+	for _, key := range settingKeys(old) {
 		if s := setting.OfPolicyKey(key); next == nil || s == nil || s.InDefinition(next.Definition) == nil {
 			g.Keys = append(g.Keys, key)
 		}
 	}
-	lost := strings.Join(g.Keys, ", ")
+	lost := cmp.Or(strings.Join(g.Keys, ", "), "nothing")
 	switch {
 	case next == nil:
 		g.Detail = fmt.Sprintf("No policy replaces %q, which sets %s", old.Name, lost)
-	case next.Name == old.Name:
+	case next.Includes(old.Name):
 		g.Successor, g.Detail = next.Name, fmt.Sprintf("The policy %q no longer has %s", old.Name, lost)
 		return g, len(g.Keys) > 0
 	case len(g.Keys) == 0:

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/plural"
 )
 
 // This file predicts what a queue's leader does with new limits, so it follows the rules of broker/leader/internal/tracker.
@@ -61,7 +62,17 @@ func (c *transition) threats() (list []*setting.Setting) {
 	add(setting.DeadLetterExchange, before.DeadLetters && !after.DeadLetters)
 	add(setting.DeadLetterStrategy, before.DeadLettersWait && !after.DeadLettersWait && after.DeadLetters)
 	add(setting.Expires, tighter(before.Expires, after.Expires))
+	routed, sameExchange := before.DeadLetters && after.DeadLetters, before.DeadLetterExchange == after.DeadLetterExchange
+	add(setting.DeadLetterExchange, routed && !sameExchange)
+	add(setting.DeadLetterKey, routed && sameExchange && (before.HasDeadLetterKey != after.HasDeadLetterKey || before.DeadLetterKey != after.DeadLetterKey))
+	add(setting.DeliveryLimit, tighter(before.DeliveryLimit, after.DeliveryLimit))
+	add(setting.Counting, after.DeliveryLimit.Set && after.Counting != before.Counting && after.Counting != queue.CountFailures)
 	return list
+}
+
+// onlyLater reports whether a threat removes nothing at the time of the change.
+func (c *transition) onlyLater(s *setting.Setting) bool {
+	return s.Removes == setting.Requeued || s == setting.DeadLetterKey || (s == setting.DeadLetterExchange && c.after.DeadLetters)
 }
 
 func segmentBytes(s *queue.Settings) int64 {
@@ -75,11 +86,11 @@ func segmentBytes(s *queue.Settings) int64 {
 func (c *transition) unknownRemovals() []PolicyRemoval {
 	s := c.threats()[0]
 	f := c.fate
-	if c.after.Stream || s.Limit == nil || s == setting.Expires {
+	if c.after.Stream || s == setting.DeadLetterStrategy || s == setting.Expires {
 		f = discarded
 	}
 	return []PolicyRemoval{{
-		Queue: c.queue.Name, Setting: s.Key, DeadLettered: f.deadLettered,
+		Queue: c.queue.Name, Setting: s.Key, Later: c.onlyLater(s), DeadLettered: f.deadLettered,
 		Detail: "The number of messages is unknown, because the queue's leader did not respond. Removed messages would be " + f.text,
 	}}
 }
@@ -89,6 +100,7 @@ func (c *transition) removals(b Backlog, now time.Time) (list []PolicyRemoval) {
 	for _, s := range c.threats() {
 		var r PolicyRemoval
 		switch {
+		case c.onlyLater(s):
 		case s == setting.Expires:
 			r = c.byExpiry(&b)
 		case s.Limit == nil:
@@ -117,7 +129,39 @@ func (c *transition) removals(b Backlog, now time.Time) (list []PolicyRemoval) {
 		r.Queue, r.Setting = c.queue.Name, s.Key
 		list = append(list, r)
 	}
+	for _, s := range c.threats() {
+		if r := c.later(s, &b); r.Detail != "" {
+			r.Queue, r.Setting, r.Later = c.queue.Name, s.Key, true
+			list = append(list, r)
+		}
+	}
 	return list
+}
+
+// later returns what a threat does after the change to the messages that are left. It reports a dead-letter route even for an empty queue.
+func (c *transition) later(s *setting.Setting, b *Backlog) PolicyRemoval {
+	const overLimit = "above the limit, once unacknowledged messages are requeued or scheduled ones are due,"
+	held, all := b.Unacked+b.Scheduled, b.Ready+b.Unacked+b.Scheduled
+	switch {
+	case s == setting.DeadLetterExchange, s == setting.DeadLetterKey:
+		return PolicyRemoval{AtMost: new(all + b.DeadLetters), DeadLettered: c.fate.deadLettered, Detail: fmt.Sprintf(
+			"The queue loses its present dead-letter route, and holds %s. Any that expires, is rejected or exceeds a limit would be %s",
+			plural.Count(all+b.DeadLetters, "message"), c.fate.text)}
+	case s == setting.DeadLetterStrategy:
+		return PolicyRemoval{AtMost: &all, Detail: "Dead letters that no queue accepts would be discarded instead of kept"}
+	case s.Removes == setting.Requeued && all > 0:
+		return unknown(all, c.fate, fmt.Sprintf("that exceed the delivery limit of %d at a requeue, which may be their next one,", c.after.DeliveryLimit.N))
+	case c.after.Stream && b.Scheduled > 0:
+		return unknown(all, discarded, "in segments that exceed the limit once the scheduled messages are due")
+	case c.after.Stream || held == 0:
+	case s == setting.MessageTTL:
+		return unknown(held, c.fate, fmt.Sprintf("that are unacknowledged or scheduled, and wait beyond the age of %v once they are ready,", duration(c.after.MessageTTL)))
+	case s == setting.MaxLength && all > uint64(c.after.MaxLength.N):
+		return unknown(all-uint64(c.after.MaxLength.N), c.fate, overLimit)
+	case s == setting.MaxLengthBytes && (b.Scheduled > 0 || b.Bytes > uint64(c.after.MaxLengthBytes.N)): // Bytes lacks the scheduled messages
+		return unknown(all, c.fate, overLimit)
+	}
+	return PolicyRemoval{}
 }
 
 // known returns a removal with a count. removals begins its Detail with that count.
@@ -172,14 +216,11 @@ func (c *transition) byTTL(b *Backlog, now time.Time) PolicyRemoval {
 	return r
 }
 
-// byExpiry also reports an empty queue, because its bindings go with it. A new expiry restarts the queue's timer.
+// byExpiry also reports an empty queue, because its bindings go with it, and one with consumers, which can leave. A new expiry restarts the queue's timer.
 func (c *transition) byExpiry(b *Backlog) PolicyRemoval {
-	if b.Consumers > 0 {
-		return PolicyRemoval{}
-	}
 	return PolicyRemoval{
 		Later: true, Messages: new(b.Ready + b.Unacked + b.Scheduled + b.DeadLetters),
-		Detail: fmt.Sprintf("would be discarded with the queue, which has no consumers and is deleted if it stays unused for %v", duration(c.after.Expires)),
+		Detail: fmt.Sprintf("would be discarded with the queue, which is deleted if it has no consumers and stays unused for %v", duration(c.after.Expires)),
 	}
 }
 
@@ -198,10 +239,9 @@ func (c *transition) byRetention(s *setting.Setting, b *Backlog, now time.Time) 
 	}
 	if s == setting.MaxAge {
 		age := duration(c.after.MaxAge)
-		if !b.OldestReady.IsZero() && now.Sub(b.OldestReady) < age {
-			return PolicyRemoval{}
-		}
-		return unknown(b.Ready, discarded, fmt.Sprintf("in segments older than %v", age))
+		r := unknown(b.Ready, discarded, fmt.Sprintf("in segments older than %v", age))
+		r.Later = !b.OldestReady.IsZero() && now.Sub(b.OldestReady) < age
+		return r
 	}
 	limit := uint64(max(c.after.MaxLengthBytes.N, 1))
 	if b.Bytes <= limit {

@@ -23,18 +23,21 @@ const (
 // PolicyPreview is the effect of a change. The names of its types are also those of their OpenAPI schemas.
 type PolicyPreview struct {
 	Exists    bool          `json:"exists"`    // a policy of this name is stored
-	Applies   PolicyTargets `json:"applies"`   // the objects whose effective policy it will be
+	Applies   PolicyTargets `json:"applies"`   // the objects to which it will apply, alone or merged with others
 	Displaced []PolicyGroup `json:"displaced"` // objects that lose their policy, or keys of the edited policy
 	Outranked []PolicyGroup `json:"outranked"` // objects that it matches, and for which another policy wins
 	Skipped   []PolicyGroup `json:"skipped"`   // queues that it matches, and that ignore it
+	Merged    []PolicyGroup `json:"merged"`    // objects that will have the keys of several policies
 	Unlisted  int           `json:"unlisted"`  // the objects for whose groups those lists had no room
 
 	Removal         PolicyRemovalTotals `json:"removal"`
 	Removals        []PolicyRemoval     `json:"removals"` // the immediate ones first, and then by size
 	RemovalsOmitted int                 `json:"removals_omitted"`
 
-	Warnings []string `json:"warnings"`
+	OfferInherit bool     `json:"offer_inherit"` // with inherit, the policy would keep keys that it displaces
+	Warnings     []string `json:"warnings"`
 
+	exchanges int // the exchanges that lose their alternate exchange
 	overflows int // the queues among Removal.QueuesUnknown that have no room for the dead letters of the others
 }
 
@@ -62,18 +65,20 @@ func (t *PolicyTargets) add(o object) {
 
 // PolicyGroup is a set of objects on which the change has the same effect.
 type PolicyGroup struct {
-	Policy    string   `json:"policy,omitempty"`    // the policy that is displaced, or that wins
-	Successor string   `json:"successor,omitempty"` // the policy that follows the displaced one, if any
-	Keys      []string `json:"keys,omitempty"`      // the keys that the successor lacks, or that make the queues skip the policy
-	Detail    string   `json:"detail"`
+	Policy    string            `json:"policy,omitempty"`    // the policy that is displaced, or that wins
+	Successor string            `json:"successor,omitempty"` // the policy that follows the displaced one, if any
+	Keys      []string          `json:"keys,omitempty"`      // the keys that the successor lacks, or that make the queues skip the policy
+	Sources   map[string]string `json:"sources,omitempty"`   // the policy that each merged key is from
+	Detail    string            `json:"detail"`
 	PolicyTargets
 }
 
 // PolicyRemoval describes the messages that one setting would remove from one queue.
 type PolicyRemoval struct {
 	Queue        string  `json:"queue"`
+	Exchange     *string `json:"exchange,omitempty"` // set instead of Queue for a lost alternate exchange
 	Setting      string  `json:"setting"`
-	Later        bool    `json:"later"`    // the messages are removed only if they stay unconsumed, or the queue unused
+	Later        bool    `json:"later"`    // the change itself removes nothing, but a later event can, such as a requeue
 	Messages     *uint64 `json:"messages"` // nil if unknown
 	AtMost       *uint64 `json:"at_most,omitempty"`
 	Estimated    bool    `json:"estimated"`
@@ -91,6 +96,7 @@ type PolicyRemovalTotals struct {
 	QueuesUnknown int     `json:"queues_unknown"`
 	QueuesLater   int     `json:"queues_later"`
 	Summary       string  `json:"summary"`
+	Unchecked     string  `json:"unchecked"` // what the preview cannot predict
 }
 
 // group adds an object to the group with the same text. The texts name the policies, so they tell the groups apart.
@@ -113,6 +119,8 @@ func (p *PolicyPreview) addRemovals(list []PolicyRemoval) {
 	t := &p.Removal
 	for _, r := range list {
 		switch {
+		case r.Exchange != nil:
+			p.exchanges++
 		case r.Later:
 			later = 1
 		case r.Messages == nil:
@@ -172,6 +180,10 @@ func (p *PolicyPreview) finish() {
 	if t.QueuesLater > 0 {
 		sentences = append(sentences, fmt.Sprintf("%s could lose messages or be deleted later.", plural.Count(t.QueuesLater, "queue")))
 	}
+	if p.exchanges > 0 {
+		sentences = append(sentences, fmt.Sprintf("%s could discard unroutable messages later.", plural.Count(p.exchanges, "exchange")))
+	}
+	t.Unchecked = "Not checked: messages that are published or dead-lettered to these queues later, and requeues by a consumer timeout."
 	t.Summary = cmp.Or(strings.Join(sentences, " "), "No messages would be removed.")
 }
 

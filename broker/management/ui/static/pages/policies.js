@@ -16,7 +16,7 @@ const queues = ["classic", "quorum", "stream"];
 const scopes = { all: [...queues, "exchange"], queues, classic_queues: ["classic"], quorum_queues: ["quorum"], streams: ["stream"], exchanges: ["exchange"] };
 
 const kinds = {
-  policies: { title: "Policies", one: "policy", place: "policy", set: "set_policy", clear: "clear_policy", what: "A policy applies settings to the queues and exchanges whose names match its pattern. If several policies match, only the one with the highest priority applies." },
+  policies: { title: "Policies", one: "policy", place: "policy", set: "set_policy", clear: "clear_policy", what: "A policy applies settings to the queues and exchanges whose names match its pattern. If several policies match, only the one with the highest priority applies. With the key inherit, it adds its keys to those of the next one." },
   "operator-policies": { title: "Operator policies", one: "operator policy", place: "operator_policy", set: "set_operator_policy", clear: "clear_operator_policy", what: "An operator policy sets limits that apply in addition to regular policies. Regular policies and queue arguments cannot raise these limits." },
 };
 
@@ -29,6 +29,8 @@ async function definitionOf(kind, p) {
   if (!exact) throw new Error(`Cannot read the policy (HTTP status ${response.status}). Reload the page.`);
   return objectOf(membersOf(exact[1]));
 }
+
+const inheriting = (definition) => objectOf([...membersOf(definition).filter(([key]) => key !== "inherit"), ["inherit", "true"]]);
 
 const change = (kind, vhosts, p, done, definition = "") => {
   const { one, set, place } = kinds[kind];
@@ -48,7 +50,7 @@ const change = (kind, vhosts, p, done, definition = "") => {
       { name: "definition", label: "Definition", component: SettingsField, scope: (v) => ({ place, kinds: scopes[v.apply] }), value: definition, required: true },
     ],
     command: (v) => ctl(set, ...inVHost(p?.vhost ?? v.vhost), ...option("--apply-to", v.apply), ...option("--priority", v.priority), p?.name ?? (v.name || "NAME"), p ? v.pattern : v.pattern || "PATTERN", v.definition.replace(/\s*\n\s*/g, " ") || "DEFINITION"),
-    review: (v) => reviewPolicy(target(v), p?.name ?? v.name, body(v), !p),
+    review: (v, revise) => reviewPolicy(target(v), p?.name ?? v.name, body(v), !p, () => revise({ definition: inheriting(v.definition) })),
     action: async (v) => {
       await (p ? put : create)(target(v), body(v));
       done();

@@ -11,8 +11,8 @@ session.subscribe(() => (asked.value = null)); // a dialog belongs to the user w
 
 /** Opens a dialog of fields; action gets their values, and a function that tells how far it is.
  *  Its promise keeps the dialog open until it ends. An idle question only shows what there is: it cannot be agreed to.
- *  With review, the action runs only after the user has seen its effect. review gets the values, and resolves to { body, confirm }, where
- *  confirm is a name to type, if any. A field with a component is shown by that component. */
+ *  With review, the action runs only after the user has seen its effect. review gets the values and a function that changes some and reviews again.
+ *  It resolves to { body, confirm }, where confirm is a name to type, if any. A field with a component is shown by that component. */
 export const ask = (question) => (asked.value = { fields: [], button: "Save", ...question });
 
 /** Asks for the name of what will be destroyed, and then does it; fields are asked before. */
@@ -59,14 +59,14 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
   const [latest, setReviewed] = useState();
   const [typed, setTyped] = useState("");
   const reviewed = latest?.values === values ? latest : undefined; // any edit outdates it
-  const current = useRef();
+  const [current, revised] = [useRef(), useRef()];
   current.current = values;
   const submit = async (e) => {
     e?.preventDefault();
     setState({ busy: true });
     try {
       if (review && reviewed?.confirm === undefined) { // a harmless effect is checked again, because it may have become harmful
-        const now = await review(values);
+        const now = await review(values, (changes) => set((revised.current = { ...values, ...changes })));
         if (!box.current?.open) return;
         if (current.current !== values) return setState({}); // edited during the review
         if (!reviewed || now.confirm !== undefined) return setReviewed({ ...now, values }), setTyped(""), setState({});
@@ -80,6 +80,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
       setState({ error });
     }
   };
+  useEffect(() => void (revised.current === values && submit()), [values]);
   useEffect(() => void (review && !fields.length && submit()), []);
   useEffect(() => {
     if (!effect.current) return;
