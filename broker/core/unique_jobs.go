@@ -64,13 +64,8 @@ func (t *jobSettlements) note(sub *jobSubscription) {
 		t.pruneAt = t.clock + uint64(max(pruneJobsAfter, len(all)))
 	}
 	t.mu.Unlock()
-	if len(all) < pruneJobsAfter/8 { // asking a subscription ends its gathering, which a few records do not justify
-		return
-	}
-	ended, end := context.WithCancel(context.Background())
-	end()
-	for _, p := range all {
-		_ = t.await(ended, p) // an error means that the record is still needed
+	if len(all) >= pruneJobsAfter/8 { // a few records do not justify that
+		t.hasten(all)
 	}
 }
 
@@ -92,15 +87,30 @@ func (t *jobSettlements) list(queues []queue.ID, by time.Time) (list []pendingJo
 	return list
 }
 
-// pendingFor lists the records that a routed message must wait for, given the time by which it was sent. The targets of a delayed message
-// are not known yet, so those are all records of its virtual host.
-func (t *jobSettlements) pendingFor(vhost string, to *routing.Result, sent time.Time) []pendingJobs {
+// pendingFor lists the records that a routed message of c must wait for, given the time by which it was sent. The targets of a delayed
+// message are not known yet, so it waits for all settlements of c. It only hastens the others, whose queues may be unrelated and unavailable.
+func (t *jobSettlements) pendingFor(c *Client, to *routing.Result, sent time.Time) []pendingJobs {
 	t.mu.RLock()
-	defer t.mu.RUnlock()
-	if len(to.Delayed) == 0 {
-		return t.list(to.Queues, sent)
+	queues := to.Queues
+	if len(to.Delayed) > 0 {
+		queues = slices.Collect(maps.Keys(t.pending))
 	}
-	return slices.DeleteFunc(t.list(slices.Collect(maps.Keys(t.pending)), sent), func(p pendingJobs) bool { return p.sub.client.Info.VHost != vhost })
+	list := t.list(queues, sent)
+	t.mu.RUnlock()
+	if len(to.Delayed) == 0 {
+		return list
+	}
+	t.hasten(list)
+	return slices.DeleteFunc(list, func(p pendingJobs) bool { return p.sub.client != c && !slices.Contains(to.Queues, p.sub.queue) })
+}
+
+// hasten ends the gathering of settlements, and removes the records of those that are committed.
+func (t *jobSettlements) hasten(list []pendingJobs) {
+	ended, end := context.WithCancel(context.Background())
+	end()
+	for _, p := range list {
+		_ = t.await(ended, p) // an error means that the record is still needed
+	}
 }
 
 // await waits until the settlements are committed. It removes their records, unless a subscription has settled again since.
@@ -188,7 +198,7 @@ func (s *Session) checkSettledJobs(ctx context.Context, p *Publication) error {
 		c.flushSettlements()
 		sent = time.Now()
 	}
-	pending := c.b.jobs.pendingFor(c.Info.VHost, &p.Route, sent)
+	pending := c.b.jobs.pendingFor(c, &p.Route, sent)
 	if len(pending) == 0 {
 		return nil
 	}
@@ -232,7 +242,7 @@ func (c *Client) awaitSettledJobs(ctx context.Context, messages []Publication) e
 	}
 	began := time.Now()
 	for i := range messages {
-		if err := c.b.jobs.await(ctx, c.b.jobs.pendingFor(c.Info.VHost, &messages[i].Route, began)...); err != nil {
+		if err := c.b.jobs.await(ctx, c.b.jobs.pendingFor(c, &messages[i].Route, began)...); err != nil {
 			return txAborted("timed out waiting for acknowledgements that were sent before it", err)
 		}
 	}

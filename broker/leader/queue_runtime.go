@@ -34,6 +34,7 @@ type queueRuntime struct {
 	partlyLoaded uint64       // see schedule.PartlyLoaded
 	events       *stats.Tally // nil until the first event
 	unfinished   bool         // the queue is in Engine.unfinished
+	startsJobs   bool         // the latest known value of Settings.WhileWaiting
 	statsDirty   bool         // the queue is in lengths.touched
 }
 
@@ -73,7 +74,7 @@ func (q *queueRuntime) start() {
 func (q *queueRuntime) sync(sq *queue.Queue) {
 	q.msgs.Sync(sq)
 	q.deadLetters.Sync(sq)
-	q.drops = q.drops.Sync(q.msgs, sq)
+	q.drops, q.startsJobs = q.drops.Sync(q.msgs, sq), q.settings.WhileWaiting
 	q.partlyLoaded = schedule.PartlyLoaded(sq)
 }
 

@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"slices"
+
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
@@ -167,12 +169,15 @@ func (s *sub) awaitsCommit() bool { return s.NoAck || s.deferred > 0 || s.q.awai
 // awaitsCommit reports whether all deliveries of the queue must wait for a commit. In a reject-publish queue, they wait for the
 // unacknowledged totals to commit, so that later publishes see the freed capacity. See also queue.StartJobs.
 func (q *queueRuntime) awaitsCommit() bool {
-	return q.msgs.ReportsUnacked() || q.dispatch.AwaitsCommit() || q.releasing() || q.settings.WhileWaiting
+	return q.msgs.ReportsUnacked() || q.dispatch.AwaitsCommit() || q.releasing() || q.startsJobs
 }
 
 // startJobs adds the command that frees the IDs of deliveries, if the queue takes an ID only while its job waits.
 func (s *sub) startJobs(list ...Delivery) {
-	if s.NoAck || !s.q.settings.WhileWaiting {
+	if slices.ContainsFunc(list, func(d Delivery) bool { return d.Seq >= s.q.msgs.Next() }) { // the message is newer than s.q.settings
+		s.q.e.store.With(s.q.id, func(sq *queue.Queue) { s.q.startsJobs = sq.Settings().WhileWaiting })
+	}
+	if s.NoAck || !s.q.startsJobs {
 		return
 	}
 	start := queue.StartJobs{Queue: s.q.id}

@@ -31,6 +31,7 @@ func (s *State) enterEpoch(c Renew) Result {
 		epoch = max(epoch, q.nextEpoch())
 	}
 	q.moveToEpoch(epoch)
+	StartJobs{Ranges: []Range{{Last: highest}}}.applyTo(q) // the lost entries may have started any job
 	q.abandonSegment(&s.segments, Range{First: 0, Last: highest})
 	if s.level >= level.Fourth { // the lost entries may have closed segments, whose numbers must not name different files now
 		s.segments.Last = max(s.segments.Last, c.Life<<epochShift)

@@ -44,6 +44,16 @@ func TestTheScopeQueuedIgnoresStartedJobsAndPassesNoIDsToTheScopeWaiting(t *test
 	p.expect("a a", "a")
 }
 
+// The recovery may have lost the entry that started the job, while its consumer goes on.
+func TestAForcedRecoveryFreesTheIDsOfWaitingJobs(t *testing.T) {
+	p := newIDPublisher(t, Configure{1, waitingJobs})
+	p.expect("a", "a")
+	p.apply(Renew{Queue: 1, Life: 1})
+	if a := p.send(withID("a"), withID("a")); a.Count != 1 || p.state.Queue(1).Messages() != 2 {
+		t.Errorf("the result is %+v, and the queue has %d messages", a, p.state.Queue(1).Messages())
+	}
+}
+
 func TestAMovedQueueFreesTheIDsOfJobsThatMayBeRunning(t *testing.T) {
 	source, target := twoGroups(t, waitingJobs)
 	m := &testMove{from: source.groups[0], to: target, id: 1, number: 1}

@@ -10,12 +10,18 @@ import (
 )
 
 // Settled waits until the queue's leader has committed and applied all settlements made so far. It also returns if the
-// queue is deleted.
+// queue is deleted. Later settlements do not prolong the wait, because a busy consumer may always have one that is uncommitted.
 func (h *Subscription) Settled(ctx context.Context) error {
 	s := h.s
+	var on *attachment // a move of the queue numbers the settlements again
+	var last uint64    // the last settlement to wait for; while unsent is set, the one before those
+	unsent := false
 	for {
 		s.lock()
-		if s.settled() {
+		if on != s.a || (unsent && s.last != last) {
+			on, last, unsent = s.a, s.last, on != s.a && s.hasUnsentOutcomes()
+		}
+		if s.settled() || (!unsent && (len(on.unsettled) == 0 || last < on.unsettled[0].Number)) {
 			s.a.mu.Unlock()
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -127,6 +128,32 @@ func TestRandomWaitingJobsSurviveBackupAndRestore(t *testing.T) {
 				t.Errorf("seed %d: while all run, the queue has %d jobs, want %d", seed, got, len(held)+1)
 			}
 			s.Must(&wire.QueueDelete{Queue: name})
+		}
+	})
+}
+
+// A commit takes longer than the worker's pauses, so some acknowledgement is always uncommitted.
+func TestAWorkerThatNeverPausesDoesNotBlockThePublishersOfItsNode(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		const backlog = 2000
+		m := c.Machines[0]
+		publisher, worker := c.Publisher("publisher", m), c.Connect("worker", m)
+		publisher.fillQueue("jobs", uniqueJobs(), numbers(1, backlog)...)
+		worker.Must(&wire.BasicConsume{Queue: "jobs", ConsumerTag: "c"})
+		worker.awaitDelivery(backlog, "jobs")
+		defer c.delayClass(c.linksFrom(0), appends, 10*time.Millisecond)()
+		var working sync.WaitGroup
+		defer working.Wait()
+		working.Go(func() {
+			for tag := range uint64(backlog) {
+				worker.txSend(&wire.BasicAck{DeliveryTag: tag + 1})
+				time.Sleep(time.Millisecond)
+			}
+		})
+		time.Sleep(100 * time.Millisecond)
+		publisher.publishIDs("", "jobs", nil, "1")
+		if took := publisher.AwaitConfirms(time.Minute); took > 100*time.Millisecond {
+			t.Errorf("the confirm took %v", took)
 		}
 	})
 }

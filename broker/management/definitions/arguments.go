@@ -115,8 +115,8 @@ func (i *importer) warnOfJobs(e entry, vhost, name string) {
 		for _, s := range setting.Jobs {
 			switch v := q.Arguments[s.Name()]; {
 			case v == nil || !s.Values.Valid(v) || s.Queues&in.Type == 0:
-			case t.Level() < s.Level:
-				warnings = append(warnings, fmt.Sprintf("argument %s has no effect until the cluster reaches level %d; upgrade all nodes", s.Name(), s.Level))
+			case t.Level() < s.LevelOf(v):
+				warnings = append(warnings, fmt.Sprintf("argument %s has no effect until the cluster reaches level %d; upgrade all nodes", s.Name(), s.LevelOf(v)))
 			case in.Resolve(s).Ignored != "":
 				warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s", s.Name(), in.Resolve(s).Ignored))
 			}
