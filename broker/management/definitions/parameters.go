@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // vhost imports a vhost. Its properties may be at the top level of the entry, under "metadata", or both.
@@ -100,6 +102,21 @@ func asPolicy(v any) any {
 		}
 	}
 	return v
+}
+
+// inheritedFirst puts a policy that inherits after all that it can inherit from. Otherwise its limits could remove messages before their
+// dead-letter route exists.
+func inheritedFirst(all []entry) []entry {
+	read := func(e entry) *policy.Policy {
+		p, _ := spec.Policy(e.String("name"), spec.ObjectOf(asPolicy(map[string]any(e.Object)))) // setPolicy reports an invalid one
+		return &p
+	}
+	inherits := func(e entry) bool { return read(e).Inherits() }
+	last := xslices.Filter(all, inherits)
+	slices.SortStableFunc(last, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(read(a).Priority, read(b).Priority), cmp.Compare(b.String("name"), a.String("name")))
+	})
+	return append(slices.DeleteFunc(slices.Clone(all), inherits), last...)
 }
 
 func (i *importer) policy(ctx context.Context, e entry) error {

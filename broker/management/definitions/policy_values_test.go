@@ -1,6 +1,8 @@
 package definitions
 
 import (
+	"context"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/topology"
@@ -19,5 +21,32 @@ func TestImportConvertsWrittenPoliciesButNotStoredOnes(t *testing.T) {
 				t.Errorf("%s operator %t: group-key is %q, want %q", start, operator, got, want)
 			}
 		}
+	}
+}
+
+// policyOrder records the policies that an import sets.
+type policyOrder struct {
+	*store
+	names []string
+}
+
+func (o *policyOrder) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
+	if set, ok := c.(topology.SetPolicy); ok {
+		o.names = append(o.names, set.Policy.Name)
+	}
+	return o.store.Apply(ctx, c)
+}
+
+func TestImportSetsAPolicyAfterThoseThatItInheritsFrom(t *testing.T) {
+	o := &policyOrder{store: &store{top: topology.New()}}
+	cfg := config(o.store, "/")
+	cfg.Topology = o
+	_, err := Import(t.Context(), cfg, []byte(`{"policies":[
+		{"name":"a-limit","pattern":"","priority":2,"definition":{"inherit":true,"max-length":1}},
+		{"name":"b-key","pattern":"","priority":2,"definition":{"inherit":true,"dead-letter-routing-key":"k"}},
+		{"name":"ttl","pattern":"","priority":1,"definition":{"inherit":true,"message-ttl":5}},
+		{"name":"route","pattern":"","definition":{"dead-letter-exchange":"x"}}]}`))
+	if got := strings.Join(o.names, " "); err != nil || got != "route ttl b-key a-limit" {
+		t.Errorf("the order is %q: %v", got, err)
 	}
 }
