@@ -175,6 +175,7 @@ func (c *Client) Publish(m *Message) (routed bool, err error) {
 
 // Requeue is like Publish, but stores a copy of a stored message in one queue, as an operator's move does. It makes the checks of a publish
 // to that queue through the default exchange. The copy keeps its exchange, routing key and properties, and is never dropped as a duplicate.
+// A refused copy has no effect. After leader.ErrUnavailable, the copy may or may not be stored.
 func (c *Client) Requeue(to string, m *queue.Message) (routed bool, err error) {
 	pieces, err := wire.SplitProperties(m.Properties)
 	if err != nil {
@@ -184,6 +185,7 @@ func (c *Client) Requeue(to string, m *queue.Message) (routed bool, err error) {
 		pieces.DropHeader(name)
 	}
 	p := core.Publication{Message: queue.Message{RoutingKey: to, Body: m.Body}, Reliable: true, Mandatory: true, FailOnQuota: true, Accepted: true}
+	p.Transactional = true // with reject-publish-dlx, a full queue would dead-letter a plain publish that it refuses
 	if p.Message.Properties, err = pieces.Join(nil); err != nil {
 		return false, err
 	}
@@ -215,7 +217,9 @@ func (c *Client) publish(p *core.Publication, amend func()) (routed bool, err er
 	}
 	if err == nil {
 		routed = !p.Returned()
-		amend()
+		if amend(); p.Transactional {
+			return routed, c.commit(p)
+		}
 		err = c.session.Publish(c.ctx, p, 1)
 	}
 	c.client.Flush()
@@ -234,6 +238,24 @@ func (c *Client) publish(p *core.Publication, amend func()) (routed bool, err er
 	case <-c.ctx.Done():
 		return false, c.explain(c.ctx.Err())
 	}
+}
+
+// commit stores a routed message with a transaction of its own.
+func (c *Client) commit(p *core.Publication) error {
+	tx := c.session.Begin()
+	if err := tx.Add(p); err != nil {
+		return c.explain(err)
+	}
+	err := tx.Commit(c.ctx, core.CommitHooks{})
+	switch abort, aborted := errors.AsType[*leader.TxAbortedError](err); {
+	case err == nil:
+		return nil
+	case errors.Is(err, leader.ErrTxUnknown), errors.Is(err, leader.ErrTxUnfinished):
+		return fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
+	case c.ctx.Err() != nil, aborted && abort.Reason != queue.TxQueueFull:
+		return c.explain(err)
+	}
+	return ErrRefused
 }
 
 // endDryRun returns what a publish would return if its queues accepted the message. err is the result of routing it.
