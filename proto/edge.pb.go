@@ -2885,14 +2885,15 @@ func (x *ChangeScheduledCall) GetDue() int64 {
 }
 
 type Destination struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Exchange      string                 `protobuf:"bytes,2,opt,name=exchange,proto3" json:"exchange,omitempty"`
-	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	HasKey        bool                   `protobuf:"varint,4,opt,name=has_key,json=hasKey,proto3" json:"has_key,omitempty"`
-	Back          bool                   `protobuf:"varint,5,opt,name=back,proto3" json:"back,omitempty"` // to the queue that last dead-lettered it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Queue           string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Exchange        string                 `protobuf:"bytes,2,opt,name=exchange,proto3" json:"exchange,omitempty"`
+	Key             string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	HasKey          bool                   `protobuf:"varint,4,opt,name=has_key,json=hasKey,proto3" json:"has_key,omitempty"`
+	Back            bool                   `protobuf:"varint,5,opt,name=back,proto3" json:"back,omitempty"`                                              // to the queue that last dead-lettered it
+	OriginalAddress bool                   `protobuf:"varint,6,opt,name=original_address,json=originalAddress,proto3" json:"original_address,omitempty"` // with back; older nodes ignore it, so it needs level 7
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Destination) Reset() {
@@ -2956,6 +2957,13 @@ func (x *Destination) GetHasKey() bool {
 func (x *Destination) GetBack() bool {
 	if x != nil {
 		return x.Back
+	}
+	return false
+}
+
+func (x *Destination) GetOriginalAddress() bool {
+	if x != nil {
+		return x.OriginalAddress
 	}
 	return false
 }
@@ -3715,13 +3723,14 @@ const file_edge_proto_rawDesc = "" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x03 \x01(\x04R\x04last\x12\x16\n" +
 	"\x06cancel\x18\x04 \x01(\bR\x06cancel\x12\x10\n" +
-	"\x03due\x18\x05 \x01(\x12R\x03due\"~\n" +
+	"\x03due\x18\x05 \x01(\x12R\x03due\"\xa9\x01\n" +
 	"\vDestination\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bexchange\x18\x02 \x01(\tR\bexchange\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x17\n" +
 	"\ahas_key\x18\x04 \x01(\bR\x06hasKey\x12\x12\n" +
-	"\x04back\x18\x05 \x01(\bR\x04back\"a\n" +
+	"\x04back\x18\x05 \x01(\bR\x04back\x12)\n" +
+	"\x10original_address\x18\x06 \x01(\bR\x0foriginalAddress\"a\n" +
 	"\bSealCall\x12\x1b\n" +
 	"\tif_unused\x18\x01 \x01(\bR\bifUnused\x12\x19\n" +
 	"\bif_empty\x18\x02 \x01(\bR\aifEmpty\x12\x1d\n" +

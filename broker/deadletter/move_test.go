@@ -1,11 +1,15 @@
 package deadletter
 
 import (
+	"errors"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
 )
 
 func movedAt(t *testing.T, at uint64, m queue.Message) queue.Message {
@@ -51,5 +55,54 @@ func TestAMovedMessageIsNotScheduledAgain(t *testing.T) {
 	m.Extensions = m.Extensions.WithDue(queue.MaxDue, "id")
 	if e := movedAt(t, level.Fourth, m).Extensions; len(e) > 0 {
 		t.Errorf("the extensions are %x", e)
+	}
+}
+
+func TestAReplayRestoresTheAddressOnRequest(t *testing.T) {
+	long := strings.Repeat("k", 300)
+	properties := func(headers wire.Table) []byte {
+		raw, err := (&wire.Properties{Headers: headers}).Append(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return raw
+	}
+	dead := func(key string, headers wire.Table) queue.Message {
+		settings := &queue.Settings{Name: "q1", DeadLetterExchange: "dlx", DeadLetterKey: "dead", HasDeadLetterKey: true}
+		l, err := Write(settings, queue.Rejected, died, &queue.Message{Exchange: "shop", RoutingKey: key, Properties: properties(headers), TTL: queue.NoTTL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return l.Message
+	}
+	published := func(exchange any) queue.Message {
+		entry := wire.Table{"reason": "rejected", "queue": "q1", "exchange": exchange, "routing-keys": []any{"k"}}
+		return queue.Message{RoutingKey: "dead", Properties: properties(wire.Table{"x-death": []any{entry}})}
+	}
+	for name, c := range map[string]struct {
+		m        queue.Message
+		original bool
+		level    uint64
+		want     string // the address; empty if the message must stay
+	}{
+		"without the option":   {dead("k", nil), false, level.Seventh, "dlx dead"},
+		"with CC":              {dead("k", wire.Table{"CC": []any{"other"}}), true, level.Seventh, "shop k"},
+		"a long key":           {dead(long, wire.Table{wire.FullKeyHeader: long}), true, level.Seventh, "shop " + long},
+		"migrated":             {published("shop"), true, level.Seventh, "shop k"},
+		"during an upgrade":    {published("shop"), false, level.Sixth, ""},
+		"an invalid exchange":  {published(int32(1)), true, level.Seventh, ""},
+		"too long an exchange": {published(long), true, level.Seventh, ""},
+	} {
+		p, routes := &fakePublisher{}, &fakeRoutes{byDefault: []queue.ID{1}, queues: []queue.ID{2}}
+		heard := routed(t, routes, p, letters, leader.Dead{Message: c.m, To: &leader.Destination{Back: true, OriginalAddress: c.original}}, 0,
+			func(cfg *Config) { cfg.Level = func() uint64 { return c.level } })
+		switch {
+		case c.want == "":
+			if len(p.got) > 0 || !errors.Is(heard[0], leader.ErrNotMoved) {
+				t.Errorf("%s: published %+v, result %v", name, p.got, heard)
+			}
+		case len(p.got) != 1 || !slices.Equal(routes.keys, []string{"q1"}) || p.got[0].m.Exchange+" "+p.got[0].m.RoutingKey != c.want:
+			t.Errorf("%s: published %+v by %q, result %v", name, p.got, routes.keys, heard)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/duplicate"
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
@@ -142,7 +143,8 @@ func (r *Router) duplicateCheck(m *queue.Message, routed *routing.Result) *queue
 // errNeverDied means that a message was never dead-lettered, so it has no source queue to move back to.
 var errNeverDied = errors.New("the message was never dead-lettered")
 
-// routeMoved routes a message moved by an operator. A message moved directly to a queue keeps its original exchange and routing key.
+// routeMoved routes a message moved by an operator. A message moved directly to a queue keeps its exchange and routing key,
+// unless the move asks for those in x-death.
 func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, delay time.Duration, err error) {
 	p, err := wire.SplitProperties(j.dead.Message.Properties)
 	if err != nil {
@@ -150,11 +152,16 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 	}
 	to, next := *j.dead.To, j.dead.Message
 	if to.Back {
-		deaths := deathsIn(p.Headers)
-		if !next.Died || len(deaths) == 0 {
+		d, died := xdeath.Latest(&next)
+		switch {
+		case !died, d.Unverified && r.cfg.Level != nil && r.cfg.Level() < level.Seventh: // all leaders must agree on what is a dead letter
 			return nil, nil, nil, 0, errNeverDied
+		case to.OriginalAddress && !d.HasAddress:
+			return nil, nil, nil, 0, errors.New(xdeath.NoAddress)
+		case to.OriginalAddress:
+			next.Exchange, next.RoutingKey = d.Exchange, d.RoutingKey
 		}
-		to.Queue = deaths[0].Queue
+		to.Queue = d.Queue
 	}
 	r.markMoved(&next)
 	if _, kept := topology.OriginalName(j.settings.Name); kept && j.settings.Ageless { // a move does not carry the promotion's redelivered flag

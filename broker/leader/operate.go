@@ -24,6 +24,8 @@ type Destination struct {
 	Key      string
 	HasKey   bool
 	Back     bool // move back to the queue that last dead-lettered the message
+
+	OriginalAddress bool // with Back, restore the exchange and the routing key from x-death; requires level 7
 }
 
 // Operation is an operator's request to move or drop individual messages.

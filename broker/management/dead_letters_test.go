@@ -149,6 +149,8 @@ func TestADryRunWarnsOfADestinationThatRemovesMessages(t *testing.T) {
 		{`PUT /api/queues/%2F/short {"arguments":{"x-max-length":10}}`, 201, ""},
 		{`PUT /api/queues/%2F/strict {"arguments":{"x-max-length":10,"x-overflow":"reject-publish"}}`, 201, ""},
 		{`PUT /api/policies/%2F/p {"pattern":"^q$","definition":{"message-ttl":50,"dead-letter-exchange":"x"}}`, 201, ""},
+		{`PUT /api/queues/%2F/spill {"arguments":{"x-max-length":10,"x-overflow":"reject-publish-dlx","x-dead-letter-exchange":"x"}}`, 201, ""},
+		{move + `"spill"}}`, 200, `dead-letters new messages when it is full`},
 		{move + `"short"}}`, 200, `"warning":"The queue \"short\" discards its oldest messages when it has more than 10. Those messages are lost`},
 		{move + `"strict"}}`, 200, `{"done":1,"held":0,"failed":0,"next":null`},
 		{"POST " + messagesOfQ + `/requeue {"numbers":[1],"dry_run":true}`, 200, `"warning":"The queue \"q\" dead-letters messages that wait for 50 ms."`},

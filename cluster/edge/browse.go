@@ -45,7 +45,7 @@ func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter 
 func (e *Edge) Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error) {
 	call := &pb.OperateCall{Numbers: o.Numbers, Letters: o.Letters}
 	if d := o.To; d != nil {
-		call.To = &pb.Destination{Queue: d.Queue, Exchange: d.Exchange, Key: d.Key, HasKey: d.HasKey, Back: d.Back}
+		call.To = &pb.Destination{Queue: d.Queue, Exchange: d.Exchange, Key: d.Key, HasKey: d.HasKey, Back: d.Back, OriginalAddress: d.OriginalAddress}
 	}
 	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Operate{Operate: call}})
 	if interrupted && err == nil {
@@ -83,7 +83,7 @@ func (e *Edge) browse(ctx context.Context, engine *leader.Engine, id queue.ID, c
 func operate(ctx context.Context, engine *leader.Engine, id queue.ID, call *pb.OperateCall) (*pb.CallReply, error) {
 	o := leader.Operation{Numbers: call.Numbers, Letters: call.Letters}
 	if d := call.To; d != nil {
-		o.To = &leader.Destination{Queue: d.Queue, Exchange: d.Exchange, Key: d.Key, HasKey: d.HasKey, Back: d.Back}
+		o.To = &leader.Destination{Queue: d.Queue, Exchange: d.Exchange, Key: d.Key, HasKey: d.HasKey, Back: d.Back, OriginalAddress: d.OriginalAddress}
 	}
 	done, err := engine.Operate(ctx, id, o)
 	return &pb.CallReply{Ready: done.Done, Held: done.Held, Failed: done.Failed, Cause: validText(done.Cause)}, err

@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -23,6 +24,8 @@ type selection struct {
 	numbers                       []uint
 	reason, source                string // of the latest dead-lettering
 	through                       uint64
+	group                         string // see the flag header-group
+	originalAddress               bool   // only for a requeue
 
 	// emptyKey selects messages with an empty routing key. The tool filters them on the client side,
 	// because nodes of earlier releases treat an empty key as "any key".
@@ -44,6 +47,7 @@ func (s *selection) flags(f *pflag.FlagSet) {
 	f.StringVar(&s.text, "text", "", "select messages whose payload contains this text")
 	f.StringVar(&s.reason, "death-reason", "", "select messages that were last dead-lettered for this reason: rejected, expired, maxlen or delivery_limit")
 	f.StringVar(&s.source, "death-queue", "", "select messages that were last dead-lettered by this queue")
+	f.StringVar(&s.group, "header-group", "", "select a group of dead letters that was split by a header; the management UI shows the value")
 	f.Uint64Var(&s.through, "through", 0, "select only messages up to this number, to leave out later arrivals")
 	f.BoolVar(&s.dead, "dead-lettered", false, "select dead-lettered messages that have not yet reached their target queues")
 	f.BoolVar(&s.delayed, "delayed", false, "select the messages waiting in a delayed-message exchange; pass the exchange name as <queue>")
@@ -51,7 +55,9 @@ func (s *selection) flags(f *pflag.FlagSet) {
 
 func (s *selection) words() map[string]string {
 	words := map[string]string{}
-	for name, value := range map[string]string{"routing_key": s.key, "header": s.header, "text": s.text, "death_reason": s.reason, "death_queue": s.source} {
+	for name, value := range map[string]string{
+		"routing_key": s.key, "header": s.header, "text": s.text, "death_reason": s.reason, "death_queue": s.source, "header_group": s.group,
+	} {
 		if value != "" {
 			words[name] = value
 		}
@@ -77,6 +83,10 @@ func (s *selection) resolve(c *call) error {
 		return misuse("--numbers cannot be combined with --through, --death-reason or --death-queue")
 	case (c.changed("through") && s.through == 0) || (c.changed("death-reason") && s.reason == "") || (c.changed("death-queue") && s.source == ""):
 		return misuse("--through must be at least 1, and --death-reason and --death-queue must not be empty")
+	case !slices.Contains([]string{"", "rejected", "expired", "maxlen", "delivery_limit"}, s.reason):
+		return misuse(fmt.Sprintf("unknown --death-reason %q; use rejected, expired, maxlen or delivery_limit", s.reason))
+	case c.changed("header-group") && (s.group == "" || len(s.numbers) > 0):
+		return misuse("--header-group must not be empty, and cannot be combined with --numbers")
 	case len(s.numbers) > 0 && (len(s.words()) > 0 || s.emptyKey):
 		return misuse("--numbers cannot be combined with --routing-key, --header or --text")
 	case s.dead && s.unacknowledged:
@@ -275,6 +285,8 @@ type operated struct {
 	Done, Held, Failed uint64
 	Reason, Warning    string
 	Next               *uint64
+	Destinations       map[string]any // has the names of a requeue's queues as keys
+	Unverified         uint64         // messages whose x-death a client published
 }
 
 // operate applies an operation to the selected messages in batches. It stops after as many messages as the queue held at the start, so that
@@ -287,7 +299,7 @@ func operate(c *call, what, pastTense, queue string, s selection, to map[string]
 	if err != nil {
 		return err
 	}
-	newOptions := s.through > 0 || s.reason != "" || s.source != "" // an older node may ignore them, and change too many messages
+	newOptions := s.through > 0 || s.reason != "" || s.source != "" || s.group != "" || s.originalAddress // an older node may ignore them, and change too many messages
 	if c.dryRun || newOptions {
 		if err = probeRelease(c); err != nil && !isNotFound(err) {
 			return err
@@ -295,7 +307,7 @@ func operate(c *call, what, pastTense, queue string, s selection, to map[string]
 	}
 	current := err == nil
 	if !current && newOptions {
-		return &failure{code: exitUnavailable, text: "This node runs an older release, without --through, --death-reason and --death-queue. Upgrade the cluster first."}
+		return &failure{code: exitUnavailable, text: "This node runs an older release, without --through, --death-reason, --death-queue, --header-group and --original-address. Upgrade the cluster first."}
 	}
 	if c.dryRun {
 		c.node.Dry("POST", messagesPath(c, queue, &s, what))
@@ -305,6 +317,10 @@ func operate(c *call, what, pastTense, queue string, s selection, to map[string]
 		sum, err = operateAll(c, what, queue, s, to, total)
 	} else {
 		sum, err = previewOnOlderNode(c, what, queue, s, total)
+	}
+	if sum.Unverified > 0 {
+		c.out.warn(fmt.Sprintf("A client, such as a shovel or a migration, published the x-death header of %s, so it can name any queue. The selected messages name %q.",
+			messageCount(sum.Unverified), slices.Sorted(maps.Keys(sum.Destinations))))
 	}
 	switch {
 	case err != nil:
@@ -326,13 +342,15 @@ func operateAll(c *call, what, queue string, s selection, to map[string]any, tot
 	var seen atomic.Int64
 	ended := c.out.showProgress(what, func() (int, error) { return int(seen.Load()), nil }, total)
 	defer ended()
+	sum.Destinations = make(map[string]any)
 	for after := uint64(0); ; {
 		one, err := operateOnce(c, what, queue, s, to, after, max(1, total-int(seen.Load())))
 		if err != nil {
 			return sum, err
 		}
 		sum.Done, sum.Held, sum.Failed, sum.Reason = sum.Done+one.Done, sum.Held+one.Held, one.Failed, one.Reason
-		sum.Warning = cmp.Or(sum.Warning, one.Warning)
+		sum.Warning, sum.Unverified = cmp.Or(sum.Warning, one.Warning), sum.Unverified+one.Unverified
+		maps.Copy(sum.Destinations, one.Destinations)
 		seen.Store(int64(sum.Done + sum.Held))
 		if one.Failed > 0 || one.Next == nil || int(seen.Load()) >= total {
 			return sum, nil
@@ -358,6 +376,9 @@ func operateOnce(c *call, what, queue string, s selection, to map[string]any, af
 	body := s.body(after, limit)
 	if to != nil {
 		body["to"] = to
+	}
+	if s.originalAddress {
+		body["original_address"] = true
 	}
 	if c.dryRun {
 		body["dry_run"] = true
@@ -433,12 +454,16 @@ func moveMessages() *command {
 func requeueMessages() *command {
 	var s selection
 	return &command{
-		use:     "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>",
+		use:     "requeue_messages [--vhost <vhost>] [--original-address] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>",
 		minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Moves dead-lettered messages back to their source queues",
 		long: "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. " +
+			"Consumers that retry to the address of a delivery, as Celery does, need --original-address. " +
 			"With --delayed, <queue> is a delayed-message exchange, and the selected messages are routed immediately.\n\n" + selectionHelp,
-		flags: s.flags,
+		flags: func(f *pflag.FlagSet) {
+			s.flags(f)
+			f.BoolVar(&s.originalAddress, "original-address", false, "deliver with the exchange and routing key from x-death instead of the dead-letter address, still only to the source queue")
+		},
 		run: func(c *call, args []string) error {
 			c.out.banner("Requeueing messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)
 			return operate(c, "requeue", "Requeued", args[0], s, nil)

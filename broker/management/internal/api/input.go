@@ -253,8 +253,10 @@ var QueryParameters = map[string]parameter{
 	"node_stats_age":      {"integer", "Period to return samples of node statistics for, in seconds."},
 	"node_stats_incr":     {"integer", "Interval between samples of node statistics, in seconds."},
 
-	"death_reason": {"string", "Returns only the messages that were last dead-lettered for this reason."},
+	"death_reason": {"string", "Returns only the messages that were last dead-lettered for this reason: rejected, expired, maxlen or delivery_limit."},
 	"death_queue":  {"string", "Returns only the messages that were last dead-lettered by this queue."},
+	"header_group": {"string", "Returns only the messages of the group of dead letters that has this header_group."},
+	"split":        {"string", "Name of a header by whose values the groups are split."},
 
 	"type":         {"string", "The value offset returns only stored offsets, and writer only publishing IDs."},
 	"time":         {"integer", "A time in milliseconds since 1970."},

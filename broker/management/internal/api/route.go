@@ -44,7 +44,7 @@ type Route struct {
 const (
 	Listing  = "columns sort sort_reverse page page_size name use_regex "
 	Sampling = "lengths_age lengths_incr msg_rates_age msg_rates_incr data_rates_age data_rates_incr node_stats_age node_stats_incr "
-	Browsing = "after limit truncate state encoding routing_key header text death_reason death_queue"
+	Browsing = "after limit truncate state encoding routing_key header text death_reason death_queue header_group"
 )
 
 // Endpoint is one method and path pattern of a Route.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -41,7 +42,7 @@ func (s *Browser) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/messages/deaths", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.countDeaths, Query: "after limit", Response: deathsJSON{},
+			Handler: s.countDeaths, Query: "after limit split", Response: deathsJSON{},
 		},
 		{
 			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/delete /api/warren/exchanges/{vhost}/{exchange}/messages/delete",
@@ -56,7 +57,7 @@ func (s *Browser) Routes() []api.Route {
 		{
 			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/requeue /api/warren/exchanges/{vhost}/{exchange}/messages/requeue",
 			Tag:   api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
-			Handler: s.operateMessages("requeue"), Selects: true, Body: operateBody, Response: operatedJSON{},
+			Handler: s.operateMessages("requeue"), Selects: true, Body: operateBody + " original_address:boolean", Response: operatedJSON{},
 		},
 		{
 			Match: "GET /api/queues/{vhost}/{queue}/scheduled /api/exchanges/{vhost}/{exchange}/scheduled",
@@ -212,7 +213,7 @@ func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.P
 	case encoding != "auto" && encoding != "base64":
 		return api.BadRequest("Unsupported encoding. Please use auto or base64.")
 	}
-	if err := s.requireFilter(filter); err != nil {
+	if filter, err = s.filterForLevel(filter); err != nil {
 		return err
 	}
 	memory, err := s.reservePage(w, r, limit, payload)
@@ -298,36 +299,33 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			case "move":
 				o.To, reason = destinationOf(f)
 			case "requeue":
-				o.To = requeueTarget(&q, o.Letters)
+				o.To, reason = requeueTarget(f, &q, o.Letters)
 			}
 		}
 		if reason != "" {
 			return api.BadRequest(reason)
 		}
-		if err := cmp.Or(checkQueueID(f, &q), s.requireFilter(search.filter)); err != nil {
+		search.filter, err = s.filterForLevel(search.filter)
+		if err := cmp.Or(checkQueueID(f, &q), err, s.checkMove(r, q.VHost, o.To)); err != nil {
 			return err
-		}
-		if o.To != nil {
-			if err := s.checkMove(r, q.VHost, o.To); err != nil {
-				return err
-			}
 		}
 		if dryrun.Active(r.Context()) {
 			return s.preview(w, r, &q, o, search)
 		}
-		var more, held uint64
-		if o.Numbers == nil {
-			o.Numbers = []uint64{}
-			more, err = s.find(r.Context(), q.ID, search, o.Letters, func(m *leader.Browsed) {
+		var result operatedJSON
+		if o.Numbers == nil || (o.To != nil && o.To.Back && (o.To.OriginalAddress || checkDefaultWrite(r, q.VHost) != nil)) {
+			numbers := []uint64{} // only those that were checked, because a message can arrive after its number was looked up
+			err = s.visit(r, &q, o, search, &result, func(m *leader.Browsed) {
 				if !m.Held {
-					o.Numbers = append(o.Numbers, m.Number)
-				} else if search.through > 0 { // like a list of numbers, the selection is a fixed set, so the result accounts for all of it
-					held++
+					numbers = append(numbers, m.Number)
+				} else if search.through > 0 || o.Numbers != nil { // the selection is a fixed set, so the result accounts for all of it
+					result.Held++
 				}
 			})
-			if err != nil {
-				return err
-			}
+			o.Numbers = numbers
+		}
+		if err := cmp.Or(err, r.Context().Err()); err != nil {
+			return err
 		}
 		done, err := s.Store.Operate(r.Context(), q.ID, o)
 		if errors.Is(err, leader.ErrUnavailable) { // audit the attempt, because messages may have been removed despite the error
@@ -337,7 +335,8 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			return err
 		}
 		s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done)
-		return api.Reply(w, operatedJSON{Done: done.Done, Held: done.Held + held, Failed: done.Failed, Reason: done.Cause, Next: next(more)})
+		result.Done, result.Held, result.Failed, result.Reason = done.Done, result.Held+done.Held, done.Failed, done.Cause
+		return api.Reply(w, result)
 	}
 }
 
@@ -347,13 +346,48 @@ type operatedJSON struct {
 	Failed uint64 `json:"failed"`                        // could not be moved
 	Reason string `json:"reason,omitempty"`
 	// Warning is set by a dry run if the destination's limits can remove the messages again.
-	Warning string  `json:"warning,omitempty"`
-	Next    *uint64 `json:"next"` // cursor (a message number) for continuing the search; null at the end
+	Warning      string            `json:"warning,omitempty"`
+	Next         *uint64           `json:"next"`                   // cursor (a message number) for continuing the search; null at the end
+	Destinations map[string]uint64 `json:"destinations,omitempty"` // the selected messages of a replay, by the queue that x-death names
+	Unverified   uint64            `json:"unverified,omitempty"`   // those whose x-death a client published
 }
 
-// checkMove checks that the caller may publish to the destination of a move. It cannot check each message's own routing key. A caller with
-// topic permissions on the destination exchange must therefore specify one permitted routing key for all messages.
-func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destination) error {
+// checkMove checks that the caller may write to the destination of an operation, if it has one.
+func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destination) (err error) {
+	switch {
+	case to != nil && to.OriginalAddress: // an older leader would ignore it
+		return s.requireLevel(level.Seventh, "replaying with the original address")
+	case to == nil, to.Back: // each message names its own destination, which visit checks
+		return nil
+	case to.Queue != "":
+		return checkQueueWrite(r, vhost, to.Queue)
+	}
+	s.Defs.View(func(t *topology.Topology) {
+		if x := t.Exchange(vhost, to.Exchange); x != nil { // a missing exchange needs no check: it receives no messages
+			err = topology.CheckPublish(x)
+		}
+	})
+	if err != nil {
+		err = api.NotAuthorized(errcode.Of(err).Code, err.Error())
+	}
+	return cmp.Or(s.checkAddress(r, vhost, to), err)
+}
+
+// checkQueueWrite checks that the caller may write to a queue, or else to the default exchange, which reaches every queue.
+func checkQueueWrite(r *http.Request, vhost, name string) error {
+	if checkDefaultWrite(r, vhost) == nil {
+		return nil
+	}
+	return checkAccess(r, auth.Write, auth.Resource{VHost: vhost, Name: name})
+}
+
+func checkDefaultWrite(r *http.Request, vhost string) error {
+	return checkAccess(r, auth.Write, auth.Resource{VHost: vhost, Exchange: true})
+}
+
+// checkAddress checks that the caller may publish with an exchange and a routing key. It cannot check each message's own routing key. A
+// caller with topic permissions on the exchange must therefore specify one permitted routing key for all messages.
+func (s *Browser) checkAddress(r *http.Request, vhost string, to *leader.Destination) error {
 	exchange := auth.Resource{VHost: vhost, Name: to.Exchange, Exchange: true}
 	if err := checkAccess(r, auth.Write, exchange); err != nil {
 		return err
@@ -361,11 +395,10 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 	var err error
 	topic := false
 	s.Defs.View(func(t *topology.Topology) {
-		if x := t.Exchange(vhost, to.Exchange); x != nil { // a missing exchange needs no check: it receives no messages
-			err, topic = topology.CheckPublish(x), x.Type == topology.Topic
-		}
+		x := t.Exchange(vhost, to.Exchange)
+		topic = x != nil && x.Type == topology.Topic
 	})
-	if c := api.CallerOf(r.Context()); err == nil && topic && !c.Operator {
+	if c := api.CallerOf(r.Context()); topic && !c.Operator {
 		switch {
 		case to.HasKey:
 			err = c.Identity.CheckTopicAccess(auth.Write, exchange, to.Key)
@@ -381,14 +414,16 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 
 // requeueTarget returns where an operator's "requeue" sends the messages of q. A delayed exchange's messages are routed immediately.
 // Pending dead letters return to q. Other messages return to the queue that dead-lettered them.
-func requeueTarget(q *topology.Queue, deadLettered bool) *leader.Destination {
-	switch {
+func requeueTarget(f spec.Object, q *topology.Queue, deadLettered bool) (to *leader.Destination, reason string) {
+	switch original, reason := f.Bool("original_address"); {
+	case original && (q.Delays != "" || deadLettered):
+		return nil, "original_address does not apply to delayed messages or pending dead letters, which still have that address; omit it"
 	case q.Delays != "":
-		return &leader.Destination{}
+		return &leader.Destination{}, reason
 	case deadLettered:
-		return &leader.Destination{Queue: q.Name}
+		return &leader.Destination{Queue: q.Name}, reason
 	default:
-		return &leader.Destination{Back: true}
+		return &leader.Destination{Back: true, OriginalAddress: original}, reason
 	}
 }
 

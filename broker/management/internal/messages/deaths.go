@@ -2,49 +2,54 @@ package messages
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"math"
 	"net/http"
+	"unicode/utf8"
 
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/wire"
 )
 
-// death is the reason and the source queue of a message's latest dead-lettering.
-type death struct {
-	Reason string `json:"reason"`
-	Queue  string `json:"queue"`
+// latestDeath is like xdeath.Latest. Below level 7, it ignores a header that a client published, as the queue's leader does.
+func (s *Browser) latestDeath(m *queue.Message) (xdeath.Death, bool) {
+	d, died := xdeath.Latest(m)
+	return d, died && (!d.Unverified || s.requireLevel(level.Seventh, "") == nil)
 }
 
-// latestDeath returns the first entry of x-death. Like a requeue, it ignores a header that the broker did not write.
-func latestDeath(m *queue.Message) (d death, died bool) {
-	if !m.Died {
-		return d, false
+// headerGroup returns the value of filterGroup that selects the messages with this value of a header, or those without the header. It has a
+// digest, because a value can be binary, or as long as a stack trace.
+func headerGroup(name, value string, there bool) string {
+	if !there {
+		return "none:" + name
 	}
-	view, err := wire.ViewProperties(m.Properties)
-	if err != nil {
-		return d, false // unreachable: properties are validated on publish
-	}
-	header, _ := view.Header("x-death")
-	entries, _ := header.([]any)
-	if len(entries) == 0 {
-		return d, false
-	}
-	entry, died := entries[0].(wire.Table)
-	d.Reason, _ = entry["reason"].(string)
-	d.Queue, _ = entry["queue"].(string)
-	return d, died
+	return fmt.Sprintf("%.8x:%s", sha256.Sum256([]byte(value)), name)
 }
+
+// shownValueBytes limits the header value that a group shows.
+const shownValueBytes = 200
 
 // countStep is the number of messages that one request for dead-letter groups reads at most.
 const countStep = 2000
 
+// deathKey is what the messages of a group have in common.
+type deathKey struct {
+	Reason      string `json:"reason"`
+	Queue       string `json:"queue"`
+	HeaderGroup string `json:"header_group,omitempty"` // only in a split; see headerGroup
+}
+
 // deathGroup counts the messages that have the same latest death.
 type deathGroup struct {
-	death
-	Messages uint64 `json:"messages"`
-	First    uint64 `json:"first"` // the lowest message number
-	Last     uint64 `json:"last"`  // the highest message number
+	deathKey
+	Value    *string `json:"value,omitempty"` // the beginning of the header's value in a split; nil without the header
+	Messages uint64  `json:"messages"`
+	First    uint64  `json:"first"` // the lowest message number
+	Last     uint64  `json:"last"`  // the highest message number
 }
 
 type deathsJSON struct {
@@ -53,7 +58,7 @@ type deathsJSON struct {
 	position
 }
 
-// countDeaths groups the next messages of a queue by their latest death. The client adds up the steps.
+// countDeaths groups the next messages of a queue by their latest death, and optionally by a header. The client adds up the steps.
 func (s *Browser) countDeaths(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	q, err := s.messageQueue(r, p)
 	if err != nil {
@@ -64,6 +69,15 @@ func (s *Browser) countDeaths(w http.ResponseWriter, r *http.Request, p api.Para
 	if reason := cmp.Or(badAfter, badLimit); reason != "" {
 		return api.BadRequest(reason)
 	}
+	split := r.URL.Query().Get("split")
+	if r.URL.Query().Has("split") {
+		if split == "" || len(split) > math.MaxUint8 || !utf8.ValidString(split) {
+			return api.BadRequest("split must be the name of a header, with 1 to 255 bytes of UTF-8")
+		}
+		if err := s.requireLevel(level.Seventh, "splitting groups by a header"); err != nil {
+			return err
+		}
+	}
 	memory, err := s.reservePage(w, r, 1, pageBytes) // the headers alone can fill a page
 	if err != nil {
 		return err
@@ -73,18 +87,27 @@ func (s *Browser) countDeaths(w http.ResponseWriter, r *http.Request, p api.Para
 	if err != nil {
 		return err
 	}
-	step, index := deathsJSON{Groups: []deathGroup{}, position: position{queueID(&q), next(found.Next)}}, make(map[death]int)
+	step, index := deathsJSON{Groups: []deathGroup{}, position: position{queueID(&q), next(found.Next)}}, make(map[deathKey]int)
 	for i := range found.Messages {
 		m := &found.Messages[i]
-		d, died := latestDeath(&m.Message)
+		d, died := s.latestDeath(&m.Message)
 		if !died {
 			step.Others++
 			continue
 		}
-		if _, known := index[d]; !known {
-			index[d], step.Groups = len(step.Groups), append(step.Groups, deathGroup{death: d, First: m.Number})
+		g := deathGroup{deathKey: deathKey{Reason: d.Reason, Queue: d.Queue}, First: m.Number}
+		if split != "" {
+			value, there := headerText(&m.Message, split)
+			if g.HeaderGroup = headerGroup(split, value, there); there {
+				if g.Value = &value; len(value) > shownValueBytes {
+					g.Value = new(string(api.WholeCharacters([]byte(value[:shownValueBytes]))) + "…")
+				}
+			}
 		}
-		group := &step.Groups[index[d]]
+		if _, known := index[g.deathKey]; !known {
+			index[g.deathKey], step.Groups = len(step.Groups), append(step.Groups, g)
+		}
+		group := &step.Groups[index[g.deathKey]]
 		group.Messages, group.Last = group.Messages+1, m.Number
 	}
 	return api.Reply(w, step)

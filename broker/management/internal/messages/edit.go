@@ -1,20 +1,21 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
-	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/direct"
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
-	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // Editor sends a changed copy of a dead-lettered message back to its source queue, and then deletes the original.
@@ -23,13 +24,13 @@ type Editor struct {
 	Client  *Client
 }
 
-const editBody = "number:integer! published_at:integer! payload:string payload_encoding:string properties:object headers:object"
+const editBody = "number:integer! published_at:integer! payload:string payload_encoding:string properties:object headers:object original_address:boolean"
 
 // Routes returns the route table. The route does not set Selects, which would read the body before there is memory for it.
 func (s *Editor) Routes() []api.Route {
 	return []api.Route{{
 		Match: "POST /api/warren/queues/{vhost}/{queue}/messages/edit", Tag: api.Management, VHost: api.VHostAccess,
-		DryRun: api.AccessOnly, Handler: s.Client.withMemory(s.requeueEdited), Body: editBody, Response: editedJSON{},
+		DryRun: api.Sandboxed, Handler: s.Client.withMemory(s.requeueEdited), Body: editBody, Response: editedJSON{},
 	}}
 }
 
@@ -48,7 +49,7 @@ func (s *Editor) requeueEdited(w http.ResponseWriter, r *http.Request, p api.Par
 	if q.Stream() {
 		return leader.ErrStream
 	}
-	if err := s.Browser.requireSixthLevel("editing a message"); err != nil { // an older leader does not know filterEditable
+	if err := s.Browser.requireLevel(level.Sixth, "editing a message"); err != nil { // an older leader does not know filterEditable
 		return err
 	}
 	e, err := readEdit(r)
@@ -60,17 +61,22 @@ func (s *Editor) requeueEdited(w http.ResponseWriter, r *http.Request, p api.Par
 		return err
 	}
 	defer memory.Close()
-	from, died := latestDeath(m)
-	if !died {
+	from, died := s.Browser.latestDeath(m)
+	switch {
+	case !died:
 		return api.BadRequest("the message was never dead-lettered, so it has no source queue; publish a new message instead")
+	case e.originalAddress && !from.HasAddress:
+		return api.BadRequest(xdeath.NoAddress + "; omit original_address")
+	case e.originalAddress:
+		m.Exchange, m.RoutingKey = from.Exchange, from.RoutingKey
 	}
-	if err := s.checkEnvelope(r, q.VHost, m); err != nil {
+	if err := s.Browser.checkAddress(r, q.VHost, &leader.Destination{Exchange: m.Exchange, Key: m.RoutingKey, HasKey: true}); err != nil {
 		return err
 	}
-	if err := e.apply(m); err != nil {
+	if err := cmp.Or(e.apply(m), r.Context().Err()); err != nil {
 		return err
 	}
-	s.markMoved(m)
+	m.Extensions = queue.Extensions(nil).WithDeathsSinceMove(0) // as after a move, cycle detection ignores the old x-death entries
 	return s.Client.withChannel(w, r, q.VHost, func(c *direct.Client) (any, error) {
 		routed, err := c.Requeue(from.Queue, m)
 		if err == nil && !routed {
@@ -78,6 +84,9 @@ func (s *Editor) requeueEdited(w http.ResponseWriter, r *http.Request, p api.Par
 		}
 		if err != nil {
 			return nil, err
+		}
+		if dryrun.Active(r.Context()) {
+			return editedJSON{Queue: from.Queue, Reason: "this is a dry run"}, nil
 		}
 		result := s.remove(r.Context(), q.ID, e.number)
 		result.Queue = from.Queue
@@ -134,36 +143,10 @@ func (s *Editor) original(w http.ResponseWriter, r *http.Request, id queue.ID, e
 	return &m.Message, memory, nil
 }
 
-// checkEnvelope checks that the caller may publish with the exchange and the routing key that the copy keeps.
-func (s *Editor) checkEnvelope(r *http.Request, vhost string, m *queue.Message) error {
-	exchange := auth.Resource{VHost: vhost, Name: m.Exchange, Exchange: true}
-	if err := checkAccess(r, auth.Write, exchange); err != nil {
-		return err
-	}
-	topic := false
-	s.Browser.Defs.View(func(t *topology.Topology) {
-		x := t.Exchange(vhost, m.Exchange)
-		topic = x != nil && x.Type == topology.Topic
-	})
-	if c := api.CallerOf(r.Context()); topic && !c.Operator {
-		if err := c.Identity.CheckTopicAccess(auth.Write, exchange, m.RoutingKey); err != nil {
-			return api.NotAuthorized(errcode.Of(err).Code, err.Error())
-		}
-	}
-	return nil
-}
-
-// markMoved makes cycle detection ignore the copy's old x-death entries, as the dead-letter router does for a move.
-func (s *Editor) markMoved(m *queue.Message) {
-	m.Extensions = nil
-	s.Browser.Defs.View(func(t *topology.Topology) { m.Died = t.Level() >= level.Fourth })
-	if m.Died {
-		m.Extensions = m.Extensions.WithDeathsSinceMove(0)
-	}
-}
-
 // remove deletes the original. A failure is part of the result, because an error would make the client send a second copy.
 func (s *Editor) remove(ctx context.Context, id queue.ID, number uint64) editedJSON {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second) // stopping when the client leaves would leave both messages
+	defer cancel()
 	done, err := s.Browser.Store.Operate(ctx, id, leader.Operation{Numbers: []uint64{number}})
 	switch {
 	case errors.Is(err, leader.ErrNoQueue), err == nil && done.Done+done.Held == 0:

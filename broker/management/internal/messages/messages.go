@@ -23,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/broker/typed"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
 )
@@ -39,7 +40,7 @@ type Client struct {
 func (s *Client) Routes() []api.Route {
 	return []api.Route{
 		{
-			Match: "POST /api/queues/{vhost}/{queue}/get", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.AccessOnly,
+			Match: "POST /api/queues/{vhost}/{queue}/get", Tag: api.Management, VHost: api.VHostAccess, DryRun: api.Sandboxed,
 			Handler: s.getMessages, Selects: true, Body: "ackmode:string! count:integer! encoding:string! truncate:integer",
 			Response: []gotten{},
 		},
@@ -178,6 +179,13 @@ func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Param
 		return api.BadField("not_integer", fmt.Sprint(f["truncate"]))
 	case !cut:
 		most = math.MaxInt64
+	}
+	if dryrun.Active(r.Context()) {
+		_, missing := s.Defs.FindQueue(p)
+		if err := cmp.Or(checkAccess(r, auth.Read, auth.Resource{VHost: p["vhost"], Name: p["queue"]}), missing); err != nil {
+			return err
+		}
+		return api.EndDryRun(w, r, "whether the queue delivers messages to this request")
 	}
 	memory := inflight.NewHolder(s.Memory, p["vhost"], responseCopies)
 	defer memory.End()

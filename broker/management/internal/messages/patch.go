@@ -2,10 +2,12 @@ package messages
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +26,7 @@ type edit struct {
 	publishedAt         int64
 	payload             []byte
 	hasPayload          bool
+	originalAddress     bool
 	properties, headers map[string]any
 }
 
@@ -41,7 +44,7 @@ func readEdit(r *http.Request) (*edit, error) {
 	}
 	for _, name := range api.SortedKeys(f) {
 		if !slices.ContainsFunc(strings.Fields(editBody), func(field string) bool { return strings.HasPrefix(field, name+":") }) {
-			return nil, api.BadRequest(fmt.Sprintf("unknown field %q; this route takes number, published_at, payload, payload_encoding, properties and headers", spec.Truncate(name)))
+			return nil, api.BadRequest(fmt.Sprintf("unknown field %q; this route takes number, published_at, payload, payload_encoding, properties, headers and original_address", spec.Truncate(name)))
 		}
 	}
 	number, _ := f.Int("number")
@@ -49,11 +52,17 @@ func readEdit(r *http.Request) (*edit, error) {
 	if number < 1 || !timed {
 		return nil, api.BadRequest("number and published_at must be integers, as the list of messages shows them")
 	}
-	e := &edit{number: uint64(number), publishedAt: publishedAt}
+	original, invalid := f.Bool("original_address")
+	e := &edit{number: uint64(number), publishedAt: publishedAt, originalAddress: original}
 	e.properties, _ = f["properties"].(map[string]any)
 	e.headers, _ = f["headers"].(map[string]any)
-	if (f["properties"] != nil && e.properties == nil) || (f["headers"] != nil && e.headers == nil) {
+	switch {
+	case invalid != "":
+		return nil, api.BadRequest(invalid)
+	case (f["properties"] != nil && e.properties == nil) || (f["headers"] != nil && e.headers == nil):
 		return nil, api.BadRequest("properties and headers must be objects")
+	case len(e.headers) > 2*wire.TableEntriesMax: // enough to remove every header and add as many; applying them takes quadratic time
+		return nil, api.BadRequest(fmt.Sprintf("the edit names %d headers, but a message can have only %d", len(e.headers), wire.TableEntriesMax))
 	}
 	if e.hasPayload = f["payload"] != nil || f["payload_encoding"] != nil; e.hasPayload {
 		if e.payload, err = payloadOf(f); err != nil { // its errors are RabbitMQ's terms, such as not_base64
@@ -148,6 +157,10 @@ func withHeaders(raw []byte, changes map[string]any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	old, err := wire.ParseAcceptedProperties(raw)
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range api.SortedKeys(changes) {
 		value := changes[name]
 		switch {
@@ -159,18 +172,17 @@ func withHeaders(raw []byte, changes map[string]any) ([]byte, error) {
 		case name == "CC" || name == "BCC" || name == "x-deliver-at":
 			return nil, api.BadRequest(fmt.Sprintf("the header %q has no effect on a requeued message, so an edit can only remove it", name))
 		}
-		if i := slices.IndexFunc(p.Headers, func(h wire.Entry) bool { return h.Key == name }); i >= 0 {
-			if isBinary(p.Headers[i].Value) {
-				return nil, api.BadRequest(fmt.Sprintf("the header %q holds binary data, not the text that is shown for it, so an edit can only keep or remove it",
-					spec.Truncate(name)))
-			}
-			value = inType(p.Headers[i].Value[0], value)
+		if value, err = inTypeOf(old.Headers[name], value); err != nil {
+			return nil, api.BadRequest(fmt.Sprintf("the header %q %v", spec.Truncate(name), err))
 		}
 		table, err := wire.AppendTable(nil, wire.Table{name: value})
 		if err != nil {
 			return nil, api.BadRequest(fmt.Sprintf("invalid header %q: %v", spec.Truncate(name), err))
 		}
 		for _, encoded := range wire.Entries(table) {
+			if encoded[0] == 'l' && slices.ContainsFunc(p.Headers, func(h wire.Entry) bool { return h.Key == name && h.Value[0] == 'L' }) {
+				encoded[0] = 'L' // both tags are decoded as int64
+			}
 			p.SetHeader(name, encoded)
 		}
 	}
@@ -180,47 +192,68 @@ func withHeaders(raw []byte, changes map[string]any) ([]byte, error) {
 	return raw, nil
 }
 
-// isBinary reports whether an encoded field value is a byte array or a string that is not UTF-8. The list of messages shows such a value as
-// base64 or with replacement characters, so a changed text would not mean what it seems to.
-func isBinary(field []byte) bool {
-	const prefix = 5 // the tag and the length
-	return (field[0] == 'x' || field[0] == 'S') && !utf8.Valid(field[prefix:])
-}
+// errBinary refuses a change to a value that the list of messages shows as base64 or with replacement characters.
+var errBinary = errors.New("holds binary data, not the text that is shown for it, so an edit can only keep or remove it")
 
-// inType converts a JSON value to the field type with the given tag if it fits, because JSON cannot express that type.
-func inType(tag byte, value any) any {
-	switch v := value.(type) {
+// inTypeOf converts a JSON value to the field type of the value that it replaces, because JSON cannot express that type. A value of
+// another kind, such as text in place of a number, is returned as it is.
+func inTypeOf(old, value any) (_ any, err error) {
+	switch old := old.(type) {
 	case string:
-		if tag == 'x' {
-			return []byte(v)
+		if !utf8.ValidString(old) {
+			return nil, errBinary
 		}
-	case float64:
-		if tag == 'f' && math.Abs(v) <= math.MaxFloat32 {
-			return float32(v)
+	case []byte:
+		if !utf8.Valid(old) {
+			return nil, errBinary
 		}
-	case int64:
-		switch {
-		case tag == 'b' && v == int64(int8(v)):
-			return int8(v)
-		case tag == 'B' && v == int64(uint8(v)):
-			return uint8(v)
-		case tag == 's' && v == int64(int16(v)):
-			return int16(v)
-		case tag == 'u' && v == int64(uint16(v)):
-			return uint16(v)
-		case tag == 'I' && v == int64(int32(v)):
-			return int32(v)
-		case tag == 'i' && v == int64(uint32(v)):
-			return uint32(v)
-		case tag == 'D' && v == int64(int32(v)):
-			return wire.Decimal{Value: int32(v)}
-		case tag == 'f':
-			return float32(v)
-		case tag == 'd':
-			return float64(v)
-		case tag == 'T' && v >= 0:
-			return time.Unix(v, 0)
+		if text, isText := value.(string); isText {
+			return []byte(text), nil
+		}
+	case wire.Table:
+		table, _ := value.(wire.Table)
+		for name := range table {
+			if table[name], err = inTypeOf(old[name], table[name]); err != nil {
+				break
+			}
+		}
+	case []any:
+		array, _ := value.([]any)
+		for i := 0; err == nil && i < min(len(old), len(array)); i++ {
+			array[i], err = inTypeOf(old[i], array[i])
+		}
+	case nil, bool:
+	default:
+		if number := reflect.ValueOf(value); number.CanInt() || number.CanFloat() {
+			return numberInTypeOf(old, number)
 		}
 	}
-	return value
+	return value, err
+}
+
+// numberInTypeOf converts an int64 or a float64 to the type of old. Only a floating-point type may round it.
+func numberInTypeOf(old any, number reflect.Value) (any, error) {
+	f := number.Convert(reflect.TypeFor[float64]()).Float()
+	switch old := old.(type) {
+	case float32, float64:
+		if !reflect.TypeOf(old).OverflowFloat(f) {
+			return number.Convert(reflect.TypeOf(old)).Interface(), nil
+		}
+	case wire.Decimal:
+		for scale := range math.MaxUint8 + 1 {
+			scale = (int(old.Scale) + scale) % (math.MaxUint8 + 1) // prefer the old scale, so that 1.50 becomes 2.00
+			if units := math.Round(f * math.Pow10(scale)); units == float64(int32(units)) && units/math.Pow10(scale) == f {
+				return wire.Decimal{Scale: uint8(scale), Value: int32(units)}, nil
+			}
+		}
+	case time.Time:
+		if seconds := int64(f); seconds >= 0 && float64(seconds) == f {
+			return time.Unix(seconds, 0), nil
+		}
+	default:
+		if n := number.Convert(reflect.TypeOf(old)); n.Convert(number.Type()).Equal(number) {
+			return n.Interface(), nil
+		}
+	}
+	return nil, fmt.Errorf("keeps its type, %T, which cannot hold %v; choose another value, or add a header with another name", old, number)
 }

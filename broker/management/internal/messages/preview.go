@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/queue"
@@ -20,7 +21,7 @@ const (
 )
 
 // preview is the dry run of an operation that has passed the checks of its request.
-func (s *Browser) preview(w http.ResponseWriter, r *http.Request, q *topology.Queue, o leader.Operation, search messageSearch) (err error) {
+func (s *Browser) preview(w http.ResponseWriter, r *http.Request, q *topology.Queue, o leader.Operation, search messageSearch) error {
 	if q.Stream() {
 		return leader.ErrStream
 	}
@@ -34,16 +35,9 @@ func (s *Browser) preview(w http.ResponseWriter, r *http.Request, q *topology.Qu
 			result.Done, result.Warning = result.Done+1, cmp.Or(result.Warning, warning)
 		}
 	}
-	var more uint64
-	if o.Numbers == nil {
-		more, err = s.find(r.Context(), q.ID, search, o.Letters, count)
-	} else {
-		err = s.lookUp(r.Context(), q.ID, o.Numbers, o.Letters, count)
-	}
-	if err != nil {
+	if err := s.visit(r, q, o, search, &result, count); err != nil {
 		return err
 	}
-	result.Next = next(more)
 	return api.Reply(w, result)
 }
 
@@ -55,9 +49,12 @@ func (s *Browser) obstacle(vhost string, to *leader.Destination, m *leader.Brows
 	}
 	target, missing := to.Queue, unroutable
 	if to.Back {
-		d, died := latestDeath(&m.Message)
+		d, died := s.latestDeath(&m.Message)
 		if !died {
 			return neverDied, ""
+		}
+		if to.OriginalAddress && !d.HasAddress {
+			return "not moved: " + xdeath.NoAddress, ""
 		}
 		target, missing = d.Queue, noSource
 	}
@@ -79,6 +76,9 @@ func limitWarning(name string, s *queue.Settings) string {
 	}
 	if s.MaxLengthBytes.Set && s.Overflow == queue.DropHead {
 		cases = append(cases, fmt.Sprintf("its oldest messages when it has more than %d bytes", s.MaxLengthBytes.N))
+	}
+	if (s.MaxLength.Set || s.MaxLengthBytes.Set) && s.Overflow == queue.RejectPublishDLX && s.DeadLetters {
+		cases = append(cases, "new messages when it is full")
 	}
 	if s.MessageTTL.Set {
 		cases = append(cases, fmt.Sprintf("messages that wait for %d ms", s.MessageTTL.N))
