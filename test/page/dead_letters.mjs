@@ -41,7 +41,8 @@ try {
   const { consumerTag } = await channel.consume(orders, (m) => channel.reject(m, false));
   const order = (i) => channel.sendToQueue(orders, Buffer.from(`{"order":${i},\r\n"note":${JSON.stringify(markup)}}`), {
     persistent: true, messageId: `order-${i}`, contentType: "application/json", appId: markup,
-    headers: { "x-deduplication-header": `order-${i}`, attempt: { "!": "int16", value: 1 }, raw: Buffer.from([0xff, 0]), [markup]: markup, nested: { a: [1] } },
+    headers: { "x-deduplication-header": `order-${i}`, attempt: { "!": "int16", value: 1 }, raw: Buffer.from([0xff, 0]), [markup]: markup, nested: { a: [1] },
+      ...(i % 3 && { error: i % 3 === 1 ? "timeout" : markup + "\n at line".repeat(1000) }) },
   });
   for (let i = 0; i < 1000; i++) { // interleaved, so that each group spans the whole queue
     for (let j = 0; j < 6; j++) order(6 * i + j);
@@ -99,6 +100,32 @@ try {
   await look("groups");
   console.log("ok dead_letters_are_grouped");
 
+  await bench.locator(".letters .toggle").nth(1).click();
+  await bench.locator(".letters .details", { hasText: "originally published to (default) → orders" }).getByText("timeout").waitFor();
+  await look("expanded");
+  const splitBy = async (header) => {
+    await bench.getByLabel("Split by header").fill(header);
+    await page.keyboard.press("Enter");
+    await (header ? bench.getByRole("columnheader", { name: header, exact: true }).waitFor() : bench.locator(".groups th.value").waitFor({ state: "detached" }));
+    return counted(10_000);
+  };
+  assert.deepEqual((await splitBy("error")).map(([reason, , value]) => [reason, value.slice(0, 14)]), [
+    ["expired", "no such header"], ["rejected", "no such header"], ["rejected", "timeout"], ["rejected", markup.slice(0, 14)], ["maxlen", "no such header"],
+  ]);
+  await button("Show", group("at line")).click();
+  await bench.locator(".letters .payload").nth(1).getByText('"order":5,').waitFor();
+  await look("split");
+  await button("Replay", group("timeout")).click();
+  await dialog.getByText("Destination: orders").waitFor();
+  assert.match(await dialog.locator(".equivalent code").textContent(), /--original-address .* --header-group '?[0-9a-f]{16}:error'? /);
+  await look("dialog");
+  await button("Cancel", dialog).click();
+  await splitBy("x-deduplication-header"); // each order has another value
+  assert.match(await bench.locator(".tally").textContent(), /100 largest of 1,000 groups\. Only the first 1,000 groups are counted\. In further groups: 5,002 messages\./);
+  await splitBy("");
+  await button("Show", group("rejected")).click();
+  console.log("ok rows_expand_and_groups_are_split_by_a_header");
+
   await bench.getByRole("button", { name: /^Edit message/ }).first().click();
   const payload = bench.getByLabel("Payload", { exact: true });
   await payload.fill((await payload.inputValue()).replace('"order":0', '"order":"corrected"'));
@@ -121,6 +148,7 @@ try {
   assert.equal(copy.content.toString(), `{"order":"corrected",\r\n"note":${JSON.stringify(markup)}}`);
   const { attempt, raw, nested, "x-death": deaths } = copy.properties.headers;
   assert.deepEqual([attempt, raw, nested, deaths[0].reason, copy.properties.correlationId, copy.properties.messageId], [2, Buffer.from([0xff, 0]), { a: [1] }, "rejected", "fixed", "order-0"]);
+  assert.deepEqual([copy.fields.exchange, copy.fields.routingKey], ["", orders]);
   await counted(9999);
   await button("Show", group("maxlen")).click();
   await bench.locator(".letters .payload", { hasText: "base64 /wA=" }).first().waitFor();
@@ -130,7 +158,7 @@ try {
   // The source queue dead-letters every replayed message again, at once.
   await onBatches((batch) => batch === 1 && button("Stop").click());
   await button("Replay", group("maxlen")).click();
-  assert.match(await dialog.locator(".equivalent code").textContent(), /^warrenctl requeue_messages --death-reason maxlen --death-queue metrics --through \d+ failed$/);
+  assert.match(await dialog.locator(".equivalent code").textContent(), /^warrenctl requeue_messages --original-address --death-reason maxlen --death-queue metrics --through \d+ failed$/);
   await button("Replay", dialog).click();
   assert.deepEqual(await result("Replay stopped"), { Replayed: 500, Skipped: 0, Failed: 0, Remaining: 500 });
   await button("Continue").click();
@@ -178,10 +206,58 @@ try {
   assert.deepEqual(await counted(1000), [["maxlen", metrics, "1,000"]]);
   await look("result");
   const [stored, ids] = [await depth(orders), []];
-  await channel.consume(orders, (m) => ids.push(m.properties.messageId), { noAck: true });
+  await channel.consume(orders, (m) => ids.push(m.fields.exchange + m.properties.messageId), { noAck: true }); // the original exchange has an empty name
   await until("the replayed messages should arrive", () => ids.length === stored);
   assert.deepEqual(new Set(ids), new Set(Array.from({ length: sizes[orders] - 1 }, (_, i) => `order-${i + 1}`)));
   console.log("ok a_replay_survives_the_loss_of_the_leader");
+
+  // A migration publishes its dead letters, so their x-death can name any queue.
+  await channel.assertQueue("migrated", { durable: true });
+  channel.sendToQueue("migrated", Buffer.from("old"), { headers: { "x-death": [{ reason: "rejected", queue: orders, exchange: "shop", "routing-keys": ["order.new"] }] } });
+  await channel.waitForConfirms();
+  await api("PUT", "users/support", { password: "support-password", tags: "management" });
+  const permit = (write) => api("PUT", "permissions/%2F/support", { configure: "", write, read: "^migrated$" });
+  await permit("^$");
+  const other = await browser.newPage({ viewport: { width: 1366, height: 768 } });
+  other.on("pageerror", (e) => errors.push(e.message));
+  await other.goto(`${url}/#/queues/%2F/migrated?tab=dead-letters`);
+  await other.fill("#user", "support");
+  await other.fill("#password", "support-password");
+  await other.keyboard.press("Enter");
+  const question = other.locator("dialog");
+  const shot = (name) => pictures && other.screenshot({ path: `${pictures}/dead-letters-${name}-1366.png` });
+  await button("Replay", other).click();
+  await question.getByText(/Refused: write access to queue 'orders'.*on amq\.default/).waitFor();
+  assert.ok(await button("Replay", question).isDisabled());
+  await shot("refused");
+  await button("Cancel", question).click();
+  await permit("^orders$");
+  await button("Replay", other).click();
+  await question.getByText("Refused: write access to exchange 'shop'").waitFor();
+  await question.getByLabel("Restore the original exchange and routing key").uncheck();
+  await question.getByText("published the x-death header").waitFor();
+  assert.doesNotMatch(await question.locator(".equivalent code").textContent(), /original-address/);
+  await shot("migrated");
+  await button("Replay", question).click();
+  await until("the migrated dead letter should arrive", () => ids.length === stored + 1);
+  await other.close();
+  console.log("ok a_migrated_dead_letter_is_replayed_with_the_permission_for_its_destination");
+
+  // A full queue with reject-publish-dlx dead-letters the publishes that it refuses, but not an edit.
+  await channel.assertQueue("overflow", { durable: true });
+  await channel.assertQueue("full", { durable: true, maxLength: 1, deadLetterExchange: "", deadLetterRoutingKey: "overflow", arguments: { "x-overflow": "reject-publish-dlx" } });
+  for (const text of ["stored", "refused"]) await new Promise((resolve) => channel.sendToQueue("full", Buffer.from(text), {}, resolve));
+  await reaches("overflow", 1);
+  const listed = async () => (await api("GET", "warren/queues/%2F/overflow/messages")).messages;
+  const [{ number, published_at }] = await listed();
+  const edit = () => api("POST", "warren/queues/%2F/overflow/messages/edit", { number, published_at, payload: "edited", payload_encoding: "string" });
+  await assert.rejects(edit, /400 .*Check queue limits/);
+  await new Promise((resolve) => channel.sendToQueue("full", Buffer.from("later"), {}, resolve)); // dead letters stay in order
+  await until("the later dead letter should arrive", async () => (await listed()).at(-1).payload === "later");
+  assert.deepEqual((await listed()).map((m) => m.payload), ["refused", "later"]);
+  await channel.purgeQueue("full");
+  assert.deepEqual(await edit(), { queue: "full", removed: true });
+  console.log("ok a_refused_edit_changes_nothing");
 
   // The overview of a standby differs only in this field.
   const offered = await page.evaluate(async () => {

@@ -163,7 +163,7 @@ await test("the_error_of_an_edit_outlasts_its_form", failed, async (page) => {
   const submit = async (number) => {
     await button(page, `Edit message ${number}`).click();
     await heading(page, `Edit message ${number}`).waitFor();
-    return hold(page, /messages\/edit/, () => button(page, "Replay the edited message").click());
+    return hold(page, /api\/warren\/queues\/.*\/edit/, () => button(page, "Replay the edited message").click()); // not its dry run
   };
   const tab = (name) => page.locator(".tabs").getByRole("link", { name }).click();
   await button(page, "Show").click();
@@ -225,6 +225,18 @@ for (const [name, pattern, response, reason, dryRuns] of [
     assert.equal(sent, dryRuns);
   }, { viewport: phone });
 }
+
+await test("a_refused_replay_is_offered_only_without_its_option", failed, async (page) => {
+  const [dialog, refusal] = [page.locator("dialog"), { status: 409, json: { reason: "needs cluster level 7" } }];
+  await page.route(/messages\/requeue/, (route) => (route.request().postDataJSON().original_address ? route.fulfill(refusal) : route.continue()));
+  await button(page, "Replay").click();
+  await dialog.getByText("Refused: needs cluster level 7. During an upgrade, clear the option above.").waitFor();
+  assert(await button(dialog, "Replay").isDisabled());
+  await dialog.getByLabel("Restore the original exchange and routing key").uncheck();
+  await dialog.getByText(limit).waitFor();
+  assert(await button(dialog, "Replay").isEnabled());
+  assert.equal(await depth("failed"), 600);
+});
 
 await channel.assertQueue("direct", { deadLetterExchange: "", deadLetterRoutingKey: "failed" });
 await channel.assertQueue("routed", { deadLetterExchange: "amq.topic", deadLetterRoutingKey: "dead" });

@@ -306,7 +306,7 @@ await test("what_died_is_put_back_at_once", async () => {
   await page.keyboard.press("Enter");
   await page.locator(".message", { hasText: "letter 3" }).waitFor({ state: "detached" });
   await page.getByRole("button", { name: "Requeue all to original queue" }).click();
-  await see("warrenctl requeue_messages --text bill failed", dialog);
+  await see("warrenctl requeue_messages --original-address --text bill failed", dialog);
   await dialog.getByRole("button", { name: "Requeue" }).click();
   await dialog.waitFor({ state: "detached" });
   await see("No messages.");

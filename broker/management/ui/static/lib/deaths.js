@@ -6,6 +6,9 @@ import { get, post, query, timeLimit } from "./api.js";
  * @typedef {object} Group
  * @property {string} reason
  * @property {string} queue
+ * @property {string} [header] the name of the header that splits the groups
+ * @property {string} [value] the beginning of that header's value; absent if the messages lack the header
+ * @property {string} [header_group] the filter for that value
  * @property {number} messages
  * @property {number} first the lowest message number
  * @property {number} last the highest message number; later arrivals have higher ones
@@ -16,6 +19,7 @@ import { get, post, query, timeLimit } from "./api.js";
  * @typedef {object} Tally
  * @property {Group[]} groups largest first
  * @property {number} others messages that were never dead-lettered
+ * @property {number} ungrouped dead letters whose groups would exceed maxGroups
  * @property {number} seen
  * @property {boolean} complete
  */
@@ -25,6 +29,7 @@ import { get, post, query, timeLimit } from "./api.js";
  * @typedef {object} Job
  * @property {"requeue" | "delete"} action
  * @property {Group} group
+ * @property {boolean} original a replay restores the original exchange and routing key
  * @property {number | null} after where to continue; null at the end
  * @property {number} done
  * @property {number} held
@@ -37,6 +42,9 @@ import { get, post, query, timeLimit } from "./api.js";
  */
 
 /** @typedef {Error & {status?: number}} Failure */
+
+/** A header can have another value in every message, so a count keeps only the groups that it finds first. */
+export const maxGroups = 1000;
 
 const batchMessages = 250;
 const pageMessages = 15;
@@ -70,30 +78,33 @@ async function patiently(send, stop, waiting) {
 }
 
 /** @param {Group} group */
-export const keyOf = (group) => `${group.reason}:${group.queue}`;
+export const keyOf = (group) => JSON.stringify([group.reason, group.queue, group.header_group]);
 
 /** @param {Group} group */
-const filterOf = (group) => ({ death_reason: group.reason, death_queue: group.queue });
+const filterOf = (group) => ({ death_reason: group.reason, death_queue: group.queue, header_group: group.header_group });
 
 /**
  * Counts from the head of the queue, and reports the sums after each step.
  * @param {string} source the API path of the queue's messages
+ * @param {string} split the name of a header that splits the groups, or ""
  * @param {AbortSignal} stop
  * @param {(tally: Tally) => void} report
  */
-export async function countGroups(source, stop, report) {
+export async function countGroups(source, split, stop, report) {
   /** @type {Map<string, Group>} */
   const groups = new Map();
-  for (let after = 0, others = 0, seen = 0; after !== null && !stop.aborted; ) {
-    const step = await patiently(() => get(`${source}/deaths${query({ after })}`, timeLimit()), stop);
+  for (let after = 0, others = 0, ungrouped = 0, seen = 0; after !== null && !stop.aborted; ) {
+    const step = await patiently(() => get(`${source}/deaths${query({ after, split })}`, timeLimit()), stop);
     if (stop.aborted) return;
     for (const group of step.groups) {
+      if (split && !group.header_group) throw new Error("Splitting by a header is available after all nodes are upgraded."); // an older node ignores split
       const before = groups.get(keyOf(group));
-      groups.set(keyOf(group), before ? { ...before, messages: before.messages + group.messages, last: group.last } : { ...group, queueID: step.queue_id });
+      if (!before && groups.size === maxGroups) ungrouped += group.messages;
+      else groups.set(keyOf(group), before ? { ...before, messages: before.messages + group.messages, last: group.last } : { ...group, header: split, queueID: step.queue_id });
       seen += group.messages;
     }
     [after, others, seen] = [step.next, others + step.others, seen + step.others];
-    report({ groups: [...groups.values()].sort((a, b) => b.messages - a.messages), others, seen, complete: after === null });
+    report({ groups: [...groups.values()].sort((a, b) => b.messages - a.messages), others, ungrouped, seen, complete: after === null });
   }
 }
 
@@ -118,13 +129,16 @@ export async function pageOf(source, group, after, stop) {
 /**
  * @param {Job["action"]} action
  * @param {Group} group
+ * @param {boolean} [original]
  * @returns {Job}
  */
-export const newJob = (action, group) => ({ action, group, after: group.first - 1, done: 0, held: 0, failed: 0, reason: "", uncertain: false, running: false });
+export const newJob = (action, group, original = false) => ({ action, group, original, after: group.first - 1, done: 0, held: 0, failed: 0, reason: "", uncertain: false, running: false });
 
 /** Returns the request for a job's next batch.
  * @param {Job} job */
-export const batchOf = ({ group, after }) => ({ filter: filterOf(group), after, through: group.last, queue_id: group.queueID, limit: batchMessages });
+export const batchOf = ({ group, after, original }) => ({
+  filter: filterOf(group), after, through: group.last, queue_id: group.queueID, limit: batchMessages, ...(original && { original_address: true }),
+});
 
 /**
  * Runs or continues a job. Repeating a batch is safe, because the messages that it has moved are no longer selected.

@@ -3,7 +3,8 @@ import { html, useEffect, useRef, useState } from "../lib/html.js";
 import { get, post, query, timeLimit } from "../lib/api.js";
 import { isTemporary } from "../lib/deaths.js";
 import { bytes } from "../lib/format.js";
-import { checkDestination } from "./destination.js";
+import { addressField, checkDestination, refusal } from "./destination.js";
+import { Field } from "./dialog.js";
 import { resultReporter } from "./editresults.js";
 import { Section, Trouble } from "./small.js";
 
@@ -58,6 +59,23 @@ function editable(base64) {
   return crlf && (lf.includes("\r") || lf.replaceAll("\n", "\r\n") !== text) ? binary : { text: lf, encoding: "string", crlf };
 }
 
+/** An edit needs more permissions than a replay, so it has its own dry run.
+ * @param {string} source @param {any} m @param {boolean} original @returns {Promise<import("./destination.js").Check>} */
+async function checkEdit(source, m, original) {
+  const address = original ? { original_address: true } : {};
+  const check = await checkDestination(source, "requeue", { numbers: [m.number], ...address });
+  if (check.refused) return check;
+  try {
+    await post(`warren/dry-run/${source}/edit`, { number: m.number, published_at: m.published_at, payload: "", payload_encoding: "string", ...address }, timeLimit());
+    return check;
+  } catch (caught) {
+    const error = /** @type {import("../lib/deaths.js").Failure} */ (caught);
+    if (error.status === 401) return refusal(error, "An edit needs the write permission on amq.default, and the permission to publish to the address of the copy.");
+    const outcome = isTemporary(error) ? "The edit could not be checked" : "The message would be refused as it is"; // a change in the form may help
+    return { ...check, body: html`<p class="trouble wrap"><strong>${outcome}:</strong> ${error.message}</p>${check.warning && html`<p class="trouble">${check.warning}</p>`}` };
+  }
+}
+
 /** @typedef {{source: string, number: number, target: string, done: () => void, cancel: () => void}} EditorProps */
 
 /** @param {EditorProps} props */
@@ -88,14 +106,19 @@ function Form({ m, source, target, done }) {
   const form = useRef();
   useEffect(() => form.current.elements[0].focus(), []);
   const [check, setCheck] = useState();
-  useEffect(() => void checkDestination(source, "requeue", { numbers: [m.number] }).then(setCheck), []);
+  const [restore, setRestore] = useState(addressField.value);
+  useEffect(() => {
+    let current = true;
+    checkEdit(source, m, restore).then((found) => current && setCheck(found));
+    return () => (current = false);
+  }, [restore]);
 
   const body = () => {
     const named = headers.filter((/** @type {Entry} */ h) => h.original !== undefined || (!h.removed && (h.name || h.text)));
     if (named.some((/** @type {Entry} */ h) => h.original === undefined && !h.name)) throw new Error("A new header needs a name.");
     const text = original.crlf ? payload.replaceAll("\n", "\r\n") : payload;
     return new Blob([objectOf([
-      ["number", m.number], ["published_at", m.published_at],
+      ["number", m.number], ["published_at", m.published_at], ...(restore ? [["original_address", "true"]] : []),
       ["properties", changesOf(properties, (p) => p.text === "")], ["headers", changesOf(named, (h) => h.removed)],
       ...(payload === original.text ? [] : [["payload", JSON.stringify(text)], ["payload_encoding", JSON.stringify(original.encoding)]]),
     ])]);
@@ -131,10 +154,11 @@ function Form({ m, source, target, done }) {
       ${properties.map((/** @type {Entry} */ p, /** @type {number} */ i) => html`<label><small>${p.name}</small>
         <input autocomplete="off" spellcheck="false" value=${p.text} onInput=${(/** @type {any} */ e) => setProperties(changed(properties, i, { text: e.target.value }))} /></label>`)}
     </fieldset>
+    <${Field} ...${addressField} name="edit-original" value=${restore} set=${(/** @type {boolean} */ on) => (setCheck(undefined), setRestore(on))} />
     <div role="status">${check?.body ?? html`<p>Checking the destination…</p>`}</div>
     <${Trouble} error=${error} />
     <div class="tools">
-      <button type="submit" class="main" disabled=${busy || !check}>Replay the edited message</button>
+      <button type="submit" class="main" disabled=${busy || !check || check.refused}>Replay the edited message</button>
       <small class="wrap">The original is removed after ${target} confirms the copy. Fields that you do not change keep their types and bytes.</small>
     </div>
   </form>`;

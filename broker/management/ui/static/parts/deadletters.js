@@ -1,16 +1,18 @@
 // The workbench for dead letters: a queue's messages, grouped by their latest death.
 import { html, signal, useEffect, useRef, useState } from "../lib/html.js";
 import { path } from "../lib/api.js";
-import { batchOf, countGroups, keyOf, newJob, pageOf, runJob } from "../lib/deaths.js";
+import { batchOf, countGroups, keyOf, maxGroups, newJob, pageOf, runJob } from "../lib/deaths.js";
 import { cluster } from "../lib/figures.js";
 import { bytes, count, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { session } from "../lib/session.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { Editor } from "./deadletteredit.js";
-import { checkDestination } from "./destination.js";
+import { addressField, checkDestination } from "./destination.js";
 import { ask, destroy } from "./dialog.js";
 import { EditResults, dropSuccesses } from "./editresults.js";
+import { MessageDetails, asText, deathsOf } from "./messagedetails.js";
+import { Input } from "./messagefilter.js";
 import { readable } from "./payload.js";
 import { whereabouts } from "./place.js";
 import { Badge, Command, Empty, Meter, Section, Trouble } from "./small.js";
@@ -18,7 +20,8 @@ import { Badge, Command, Empty, Meter, Section, Trouble } from "./small.js";
 /** @typedef {import("../lib/deaths.js").Group} Group */
 /** @typedef {import("../lib/deaths.js").Job} Job */
 
-const maxGroups = 100;
+const shownGroups = 100;
+const titleLength = 60; // of a header's value
 
 /** The latest job of each queue, by API path. A job continues while the user looks at another page.
  * @type {{value: Record<string, {job: Job, stop: AbortController} | undefined>}} */
@@ -33,6 +36,19 @@ session.subscribe(() => {
 /** @param {number} n */
 const messages = (n) => `${count(n)} ${n === 1 ? "message" : "messages"}`;
 
+/** Continues a description of a group with its value of the header that splits the groups.
+ * @param {Group} group */
+function withHeader({ header, value }) {
+  if (!header) return "";
+  return value === undefined ? ` (no header ${header})` : ` (${header} = "${value.length > titleLength ? value.slice(0, titleLength) + "…" : value}")`;
+}
+
+/** @param {any} m a dead letter */
+function originalAddress(m) {
+  const { exchange, "routing-keys": keys } = deathsOf(m)[0] ?? {};
+  return exchange === undefined ? "unknown" : `${asText(exchange) || "(default)"} → ${asText([keys].flat()[0]) || "(empty)"}`;
+}
+
 /** @param {string} source @param {Job} job */
 function start(source, job) {
   const stop = new AbortController();
@@ -40,15 +56,21 @@ function start(source, job) {
   runJob(source, job, stop.signal, (now) => session.value === owner && (jobs.value = { ...jobs.value, [source]: { job: now, stop } }));
 }
 
-/** @param {string} vhost @param {string} name @param {Group} group */
-function commandsFor(vhost, name, group) {
-  const selected = [...inVHost(vhost), ...option("--death-reason", group.reason), ...option("--death-queue", group.queue), ...option("--through", group.last), name];
-  return { list: ctl("list_messages", ...selected), replay: ctl("requeue_messages", ...selected), remove: ctl("delete_messages", ...selected) };
+/** @param {string} vhost @param {string} name @param {Group} group @param {boolean} [original] */
+function commandsFor(vhost, name, group, original) {
+  const selected = [
+    ...inVHost(vhost), ...option("--death-reason", group.reason), ...option("--death-queue", group.queue),
+    ...(group.header_group ? option("--header-group", group.header_group) : []), ...option("--through", group.last), name,
+  ];
+  return {
+    list: ctl("list_messages", ...selected), remove: ctl("delete_messages", ...selected),
+    replay: ctl("requeue_messages", ...(original ? option("--original-address") : []), ...selected),
+  };
 }
 
 /** Counts the groups, again after each job.
- * @param {string} source @param {boolean} paused */
-function useTally(source, paused) {
+ * @param {string} source @param {string} split @param {boolean} paused */
+function useTally(source, split, paused) {
   const [state, set] = useState({ counting: true });
   const [round, setRound] = useState(0);
   const current = useRef();
@@ -58,10 +80,10 @@ function useTally(source, paused) {
     if (paused) return update({ counting: true }); // the counts are out of date until the next round ends
     const stop = (current.current = new AbortController());
     set({ counting: true });
-    countGroups(source, stop.signal, (tally) => update({ tally, counting: !tally.complete }))
+    countGroups(source, split, stop.signal, (tally) => update({ tally, counting: !tally.complete }))
       .catch((error) => stop.signal.aborted || update({ error, counting: false }));
     return () => stop.abort();
-  }, [source, paused, round]);
+  }, [source, split, paused, round]);
   return { ...state, recount: () => setRound((/** @type {number} */ was) => was + 1), stop: () => (current.current?.abort(), update({ counting: false })) };
 }
 
@@ -87,7 +109,8 @@ function Workbench({ vhost, name }) {
   const source = path("warren", "queues", vhost, name, "messages");
   const { job, stop: stopJob } = jobs.value[source] ?? {};
   const running = Boolean(job?.running);
-  const { tally, counting, error, recount, stop } = useTally(source, running);
+  const [split, setSplit] = useState("");
+  const { tally, counting, error, recount, stop } = useTally(source, split, running);
   const [shownKey, setShown] = useState("");
   const reveal = useRef(false); // the list also reappears after each count, and must not move the page then
   /** @param {string} key */
@@ -102,23 +125,27 @@ function Workbench({ vhost, name }) {
   const later = "Messages that arrived after the count are left alone.";
   /** @param {Group} group */
   const replay = (group) => {
-    const planned = newJob("requeue", group);
+    /** @type {string | undefined} */
+    let warning;
+    /** @param {{original: boolean}} values */
+    const planned = ({ original }) => ({ ...newJob("requeue", group, original), warning });
     ask({
-      title: `Replay ${messages(group.messages)}`, button: "Replay", command: commandsFor(vhost, name, group).replay,
-      text: `The messages with the reason "${group.reason}" go to the end of ${group.queue}. Each is removed here only after that queue confirms it, so a node failure during the replay at worst causes duplicates. ${later}`,
-      review: async () => {
-        const check = await checkDestination(source, "requeue", batchOf(planned));
-        planned.warning = check.warning ?? planned.warning;
+      title: `Replay ${messages(group.messages)}`, button: "Replay", fields: [addressField], live: true,
+      command: (/** @type {{original: boolean}} */ { original }) => commandsFor(vhost, name, group, original).replay,
+      text: `The messages with the reason "${group.reason}"${withHeader(group)} go to the end of ${group.queue}. Each is removed here only after that queue confirms it, so a node failure during the replay at worst causes duplicates. ${later}`,
+      review: async (/** @type {{original: boolean}} */ values) => {
+        const check = await checkDestination(source, "requeue", batchOf(planned(values)));
+        warning = check.warning ?? warning;
         return check;
       },
-      action: () => start(source, planned),
+      action: (/** @type {{original: boolean}} */ values) => start(source, planned(values)),
     });
   };
   /** @param {Group} group */
   const remove = (group) =>
     destroy({
       title: `Delete ${messages(group.messages)}`, name: `${group.reason} from ${group.queue}`, command: commandsFor(vhost, name, group).remove,
-      what: `${whereabouts(`The queue "${name}" is`, [{ vhost }])} This permanently deletes its dead letters that came from ${group.queue} with the reason "${group.reason}". ${later}`,
+      what: `${whereabouts(`The queue "${name}" is`, [{ vhost }])} This permanently deletes its dead letters that came from ${group.queue} with the reason "${group.reason}"${withHeader(group)}. ${later}`,
       action: () => start(source, newJob("delete", group)),
     });
   const busy = counting || running;
@@ -126,6 +153,7 @@ function Workbench({ vhost, name }) {
   const row = (group) => html`<tr key=${keyOf(group)} class=${group === shown ? "shown" : ""}>
     <td><${Badge} is="warn">${group.reason}<//></td>
     <td class="wrap"><a href=${link(["queues", vhost, group.queue])}>${group.queue}</a></td>
+    ${group.header && html`<td class="wrap value">${group.value === undefined ? html`<small>no such header</small>` : html`<code>${group.value || "(empty)"}</code>`}</td>`}
     <td class="number">${count(group.messages)}</td>
     <td class="actions">
       <button type="button" disabled=${busy} aria-expanded=${group === shown} onClick=${() => show(group === shown ? "" : keyOf(group))}>${group === shown ? "Hide" : "Show"}</button>
@@ -142,10 +170,11 @@ function Workbench({ vhost, name }) {
     <${EditResults} source=${source} />
     <${Section} title="Dead letters by reason and source"
       aside=${html`<button type="button" disabled=${running} onClick=${counting && !running ? stop : recount}>${counting && !running ? "Stop counting" : "Count again"}</button>`}>
+      <label class="inline split">Split by header <${Input} type="search" placeholder="Header name" spellcheck="false" disabled=${running} value=${split} set=${setSplit} /></label>
       <${Trouble} error=${error} />
       ${groups.length > 0 && html`<table class="groups">
-        <thead><tr><th>Reason</th><th>Source queue</th><th class="number">Messages</th><th class="actions"><span class="unseen">Actions</span></th></tr></thead>
-        <tbody>${groups.slice(0, maxGroups).map(row)}</tbody>
+        <thead><tr><th>Reason</th><th>Source queue</th>${groups[0].header && html`<th class="wrap value">${groups[0].header}</th>`}<th class="number">Messages</th><th class="actions"><span class="unseen">Actions</span></th></tr></thead>
+        <tbody>${groups.slice(0, shownGroups).map(row)}</tbody>
       </table>`}
       <p class="empty tally" role="status">${running ? "The messages are counted again when the action has ended." : describeTally(tally, counting)}</p>
     <//>
@@ -160,7 +189,8 @@ function describeTally(tally, counting) {
   return [
     tally.complete ? `Counted ${messages(tally.seen)}.` : `Counted only the first ${messages(tally.seen)}, so actions apply only to these.`,
     !tally.groups.length ? "No dead letters were found." : tally.others > 0 && `Never dead-lettered, and in no group: ${count(tally.others)}.`,
-    tally.groups.length > maxGroups && `These are the ${maxGroups} largest of ${count(tally.groups.length)} groups.`,
+    tally.groups.length > shownGroups && `These are the ${shownGroups} largest of ${count(tally.groups.length)} groups.`,
+    tally.ungrouped > 0 && `Only the first ${count(maxGroups)} groups are counted. In further groups: ${messages(tally.ungrouped)}.`,
   ].filter(Boolean).join(" ");
 }
 
@@ -187,7 +217,7 @@ function Progress({ job, stop, resume, dismiss }) {
   return html`<${Section} title=${`${noun} ${state}`} aside=${html`
     ${!running && !ended && resume && html`<button type="button" class="main" onClick=${resume}>Continue</button>`}
     <button type="button" ref=${button} onClick=${running ? stop : dismiss}>${running ? "Stop" : "Dismiss"}</button>`}>
-    <p class="wrap"><${Badge} is="warn">${group.reason}<//> from ${group.queue}</p>
+    <p class="wrap"><${Badge} is="warn">${group.reason}<//> from ${group.queue}${withHeader(group)}</p>
     ${running && html`<${Meter} value=${group.messages - rest} most=${group.messages} text=${`${count(group.messages - rest)} of ${count(group.messages)}`} plain />`}
     ${job.error && html`<p class="trouble ${running ? "warn" : ""}" role="alert">${running && "Trying again. "}${job.error.message}</p>`}
     <dl class="result" aria-live=${running ? "off" : "polite"}>
@@ -203,6 +233,9 @@ function GroupMessages({ vhost, name, source, group, writable, replayed, reveal 
   const [starts, setStarts] = useState([group.first - 1]); // the cursors of the pages up to this one
   const [{ list, error }, setPage] = useState({});
   const [editing, edit] = useState(0);
+  const [expanded, expand] = useState([]);
+  /** @param {number} number */
+  const toggle = (number) => expand(expanded.includes(number) ? expanded.filter((/** @type {number} */ n) => n !== number) : [...expanded, number]);
   const after = starts.at(-1);
   useEffect(() => {
     const stop = new AbortController();
@@ -221,29 +254,33 @@ function GroupMessages({ vhost, name, source, group, writable, replayed, reveal 
   const turn = (to) => (setPage({}), setStarts(to));
   const close = () => (document.getElementById(`edit-${editing}`)?.focus(), edit(0));
   /** @param {any} m */
-  const row = (m) => html`<tr key=${m.number}>
-    <td class="number"><a href=${link(["queues", vhost, name], { tab: "messages", from: m.number })}>${m.number}</a></td>
+  const row = (m) => html`<tbody key=${m.number} class="message ${expanded.includes(m.number) ? "open" : ""}"><tr>
+    <th scope="row" class="line"><button type="button" class="quiet toggle" aria-expanded=${expanded.includes(m.number)} aria-label=${`Message ${m.number}`}
+      onClick=${() => toggle(m.number)}>${m.number}</button></th>
     <td class="line minor">${when(m.published_at)}</td>
-    <td class="clipped minor"><code>${m.routing_key}</code></td>
+    <td class="clipped minor"><code>${originalAddress(m)}</code></td>
     <td class="clipped payload">${readable(m).encoding === "base64" && html`<${Badge}>base64<//>${" "}`}<code>${readable(m).text}</code></td>
     <td class="number minor">${bytes(m.payload_bytes)}</td>
     <td>${m.state === "unacknowledged" ? html`<${Badge}>unacked<//>` : writable &&
       html`<button type="button" class="quiet" id=${`edit-${m.number}`} aria-label=${`Edit message ${m.number}`} onClick=${() => edit(m.number)}>Edit</button>`}</td>
-  </tr>`;
+  </tr>${expanded.includes(m.number) && html`<tr><td colspan="6">
+    <${MessageDetails} m=${m} source=${source} />
+    <a class="elsewhere" href=${link(["queues", vhost, name], { tab: "messages", from: m.number })}>Show in the Messages tab</a>
+  </td></tr>`}</tbody>`;
   const last = list?.at(-1)?.number ?? group.last;
   return html`
     ${editing > 0 && writable && html`<${Editor} key=${editing} source=${source} number=${editing} target=${group.queue} done=${replayed} cancel=${close} />`}
-    <div class="group-messages" tabindex="-1" ref=${box}><${Section} title=${`Messages: ${group.reason} from ${group.queue}`} aside=${html`
+    <div class="group-messages" tabindex="-1" ref=${box}><${Section} title=${`Messages: ${group.reason} from ${group.queue}${withHeader(group)}`} aside=${html`
       <button type="button" disabled=${starts.length === 1} onClick=${() => turn(starts.slice(0, -1))}>Previous</button>
       <button type="button" disabled=${last >= group.last} onClick=${() => turn([...starts, last])}>Next</button>`}>
       <${Trouble} error=${error} />
-      ${list?.length > 0 && html`<table class="letters">
+      ${list?.length > 0 && html`<div class="letters-box"><table class="letters">
         <thead><tr>
-          <th class="number">Number</th><th class="minor">Arrived</th><th class="minor">Routing key</th><th>Payload</th><th class="number minor">Size</th>
+          <th>Number</th><th class="minor">Arrived</th><th class="minor line">Original address</th><th>Payload</th><th class="number minor">Size</th>
           <th><span class="unseen">Actions</span></th>
         </tr></thead>
-        <tbody>${list.map(row)}</tbody>
-      </table>`}
+        ${list.map(row)}
+      </table></div>`}
       ${list?.length === 0 && html`<${Empty}>These messages have left the queue. Count again.<//>`}
       <${Command}>${commandsFor(vhost, name, group).list}<//>
     <//></div>`;

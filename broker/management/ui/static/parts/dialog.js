@@ -12,7 +12,8 @@ session.subscribe(() => (asked.value = null)); // a dialog belongs to the user w
 /** Opens a dialog of fields; action gets their values, and a function that tells how far it is.
  *  Its promise keeps the dialog open until it ends. An idle question only shows what there is: it cannot be agreed to.
  *  With review, the action runs only after the user has seen its effect. review gets the values and a function that changes some and reviews again.
- *  It resolves to { body, confirm }, where confirm is a name to type, if any. A field with a component is shown by that component. */
+ *  It resolves to { body, confirm }, where confirm is a name to type, if any. If it has refused, the action is not offered.
+ *  With live, every change of a field starts a review. A field with a component is shown by that component. */
 export const ask = (question) => (asked.value = { fields: [], button: "Save", ...question });
 
 /** Asks for the name of what will be destroyed, and then does it; fields are asked before. */
@@ -50,7 +51,7 @@ export function Dialogs() {
   return question && html`<${Question} key=${question.title} ...${question} />`;
 }
 
-function Question({ title, text, body, fields, button, danger, idle, command, action, review }) {
+function Question({ title, text, body, fields, button, danger, idle, command, action, review, live }) {
   const [box, effect] = [useRef(), useRef()];
   const [values, set] = useState(() => Object.fromEntries(fields.map((f) => [f.name, f.value ?? (f.type === "checkbox" ? false : f.options ? first(f.options) : "")])));
   const [state, setState] = useState({});
@@ -60,6 +61,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
   const [typed, setTyped] = useState("");
   const reviewed = latest?.values === values ? latest : undefined; // any edit outdates it
   const [current, revised] = [useRef(), useRef()];
+  const touched = useRef(false); // a live review must not take the focus from the field that was changed
   current.current = values;
   const submit = async (e) => {
     e?.preventDefault();
@@ -69,7 +71,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
         const now = await review(values, (changes) => set((revised.current = { ...values, ...changes })));
         if (!box.current?.open) return;
         if (current.current !== values) return setState({}); // edited during the review
-        if (!reviewed || now.confirm !== undefined) return setReviewed({ ...now, values }), setTyped(""), setState({});
+        if (!reviewed || now.refused || now.confirm !== undefined) return setReviewed({ ...now, values }), setTyped(""), setState({});
       }
       await action(values, (said) => {
         if (!box.current?.open) throw new Error("Stopped."); // by who has closed it
@@ -81,10 +83,10 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
     }
   };
   useEffect(() => void (revised.current === values && submit()), [values]);
-  useEffect(() => void (review && !fields.length && submit()), []);
+  useEffect(() => void (review && (live || !fields.length) && submit()), [live && values]);
   useEffect(() => {
     if (!effect.current) return;
-    box.current.querySelector("#field-confirm, [type=submit]").focus({ preventScroll: true });
+    if (!(live && touched.current)) box.current.querySelector("#field-confirm, [type=submit]").focus({ preventScroll: true });
     effect.current.scrollIntoView();
   }, [latest]);
   const confirming = reviewed?.confirm !== undefined;
@@ -95,7 +97,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
       <h2 id="question">${title}</h2>
       ${text && html`<p>${text}</p>`}
       ${body}
-      ${fields.filter((f) => f.when?.(values) ?? true).map((f) => html`<${f.component ?? Field} key=${f.name} ...${f} values=${values} value=${values[f.name]} set=${(v) => set((was) => ({ ...was, [f.name]: v }))} />`)}
+      ${fields.filter((f) => f.when?.(values) ?? true).map((f) => html`<${f.component ?? Field} key=${f.name} ...${f} values=${values} value=${values[f.name]} set=${(v) => ((touched.current = true), set((was) => ({ ...was, [f.name]: v })))} />`)}
       ${reviewed && html`<div class="review" role="status" ref=${effect}>${reviewed.body}</div>`}
       ${review && !reviewed && state.busy && html`<p role="status">Checking the effect…</p>`}
       ${confirming && html`<${Field} name="confirm" label=${`Type ${reviewed.confirm} to confirm`} required value=${typed} set=${setTyped} />`}
@@ -104,7 +106,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
       ${equivalent && html`<div class="equivalent">Equivalent command<${Command}>${equivalent}<//></div>`}
       <footer>
         <button type="button" onClick=${close}>Cancel</button>
-        <button type="submit" class=${danger || confirming ? "danger" : "main"} disabled=${state.busy || missing || idle}>${review && !reviewed ? "Preview" : button}</button>
+        <button type="submit" class=${danger || confirming ? "danger" : "main"} disabled=${state.busy || missing || idle || reviewed?.refused}>${review && !reviewed ? "Preview" : button}</button>
       </footer>
     </form>
   </dialog>`;

@@ -6,7 +6,7 @@ import { count } from "../lib/format.js";
 import { adjust, route } from "../lib/route.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { useWatched } from "../lib/watch.js";
-import { checkDestination } from "./destination.js";
+import { addressField, checkDestination } from "./destination.js";
 import { ask, destroy } from "./dialog.js";
 import { Filter, Input, filters } from "./messagefilter.js";
 import { MessageTable } from "./messagetable.js";
@@ -77,12 +77,15 @@ export function Messages({ q, vhost, name, reload }) {
       review: ({ queue }) => checkDestination(where, "move", { ...these(), queue_id: data?.queue_id, to: { queue }, ...(all && { limit: 1 }) }),
       action: ({ queue }, say) => operate("move", say, { to: { queue } }),
     });
+  const address = ({ original }) => (original ? { original_address: true } : {});
   const requeue = () =>
     ask({
       title: delayed ? `Release ${what} now` : `Requeue ${what}`,
       text: many + (delayed ? "The messages are routed now, without waiting for the rest of their delay." : letters ? "Dead-lettering is canceled, and the messages return to this queue." : "Each message is republished to the queue that last dead-lettered it."),
-      button: delayed ? "Release" : "Requeue", command: ctl("requeue_messages", ...meant), action: (_, say) => operate("requeue", say),
-      review: !delayed && (() => checkDestination(where, "requeue", { ...these(), queue_id: data?.queue_id }, !letters)),
+      button: delayed ? "Release" : "Requeue", fields: delayed || letters ? [] : [addressField], live: true,
+      command: ({ original }) => ctl("requeue_messages", ...(original ? option("--original-address") : []), ...meant),
+      action: (values, say) => operate("requeue", say, address(values)),
+      review: !delayed && ((values) => checkDestination(where, "requeue", { ...these(), queue_id: data?.queue_id, ...address(values) }, !letters)),
     });
   const remove = () =>
     destroy({ title: `Delete ${what}`, name: all ? `${what} in ${name}` : what, what: many + "Deleted messages are not dead-lettered.", command: ctl("delete_messages", ...meant), action: (_, say) => operate("delete", say) });
