@@ -359,8 +359,8 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 		return s.requireLevel(level.Seventh, "replaying with the original address")
 	case to == nil, to.Back: // each message names its own destination, which visit checks
 		return nil
-	case to.Queue != "":
-		return checkQueueWrite(r, vhost, to.Queue)
+	case to.Queue != "" && checkQueueWrite(r, vhost, to.Queue) == nil: // the refusal of a move names the default exchange
+		return nil
 	}
 	s.Defs.View(func(t *topology.Topology) {
 		if x := t.Exchange(vhost, to.Exchange); x != nil { // a missing exchange needs no check: it receives no messages
