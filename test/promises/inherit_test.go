@@ -12,7 +12,12 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestInheritIsRefusedUntilTheLastNodeIsUpgraded(t *testing.T) {
+var waitingScopes = map[string]string{
+	"/queues/%2F/jobs":   `{"durable":true,"arguments":{"x-message-deduplication":true,"x-deduplication-scope":"waiting"}}`,
+	"/policies/%2F/jobs": `{"pattern":"^jobs$","definition":{"deduplication-scope":"waiting"}}`,
+}
+
+func TestInheritAndTheScopeWaitingAreRefusedUntilTheLastNodeIsUpgraded(t *testing.T) {
 	someReleases(t, func(r release) bool { return r.level == level.Sixth }, func(t *testing.T, released, current build) {
 		const path, body = "/policies/%2F/top", `{"pattern":"^q$","priority":1,"definition":{"inherit":true,"max-unacked":1}}`
 		refusal := regexp.MustCompile("'inherit' needs cluster level 7|inherit.* are not recognised") // of the current and the released version
@@ -33,6 +38,11 @@ func TestInheritIsRefusedUntilTheLastNodeIsUpgraded(t *testing.T) {
 					}
 					return nil
 				})
+				for at, waiting := range waitingScopes {
+					if code, text := request(t, asked.HTTP, "PUT", "/api"+at, waiting); code != http.StatusBadRequest {
+						t.Errorf("%s with %d upgraded nodes: PUT %s gets %d %s", asked.Name, upgraded, at, code, text)
+					}
+				}
 			}
 			check(t, n.Stop(ctx))
 			n.Become(current.binary)
@@ -42,6 +52,9 @@ func TestInheritIsRefusedUntilTheLastNodeIsUpgraded(t *testing.T) {
 		}
 		u.awaitLevel(ctx, level.Known)
 		call(t, u.Nodes[0], "PUT", path, body)
+		for at, waiting := range waitingScopes {
+			call(t, u.Nodes[0], "PUT", at, waiting)
+		}
 		for _, n := range u.Nodes {
 			got := fmt.Sprint(call(t, n, "GET", "/queues/%2F/q?columns=effective_policy_definition", ""))
 			if !strings.Contains(got, "max-length:7 max-unacked:1") {
