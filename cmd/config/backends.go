@@ -25,7 +25,7 @@ func (s *Settings) backends() []Setting {
 		{Keys: "auth_cache.cached_backend auth_cache.cached_backend.authn auth_cache.cached_backend.authz", Flag: "auth-cache-backend",
 			OldFlag: "auth-cache-of", Default: "internal", Read: either, Value: parsed(&a.Cache.Of, "backend", step),
 			Meaning: "Backend whose results the cache backend stores. The internal backend is never cached, because a direct lookup is faster."},
-		{Keys: "auth_cache.cache_ttl", Flag: "auth-cache-ttl", OldFlag: "auth-cache-time", Default: "15s", Value: cacheTTL(&a.Cache.Time),
+		{Keys: "auth_cache.cache_ttl", Flag: "auth-cache-ttl", OldFlag: "auth-cache-time", Default: "15s", Value: positiveDuration(&a.Cache.Time, time.Millisecond),
 			Meaning: "How long the cache backend keeps a result. A number without a unit is in milliseconds."},
 		{Keys: "auth_cache.cache_refusals", Flag: "auth-cache-refusals", Default: "false", Value: boolean(&a.Cache.Refusals),
 			Meaning: "Make the cache backend store refusals as well as successful results."},
@@ -67,11 +67,6 @@ func (s *Settings) httpBackend() []Setting {
 		{Keys: "auth_http.ssl_options.password", Flag: "auth-http-key-password", Secret: true, Value: text(&reach.TLS.Password),
 			Meaning: "Password of the private key in auth_http.ssl_options.keyfile, if the key is encrypted."},
 	}
-}
-
-// cacheTTL parses the lifetime of cached results. It stores 0 as the shortest duration, because a zero node.Cache.Time selects the default.
-func cacheTTL(to *time.Duration) *value[time.Duration] {
-	return duration(to, time.Millisecond).converted(func(d time.Duration) time.Duration { return max(d, time.Nanosecond) })
 }
 
 func unverified(to *bool) *value[bool] {

@@ -156,10 +156,8 @@ func (s *Settings) row(flag string) *Setting {
 
 // deriveDefault assigns text to the named setting if the setting is still empty. It is for defaults that depend on other settings.
 func (s *Settings) deriveDefault(flag, text string) {
-	for _, row := range s.table {
-		if v, ok := row.Value.(*value[string]); ok && row.Flag == flag && v.text == "" {
-			*v.to, v.text = text, text
-		}
+	if v, ok := s.row(flag).Value.(*value[string]); ok && v.text == "" {
+		*v.to, v.text = text, text
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // first returns the settings that define a new cluster's initial definitions.
@@ -128,12 +129,7 @@ func isURL(where string) bool {
 
 // startsAnObject reports whether UTF-8 or UTF-16 text starts with "{", ignoring byte order marks and white space.
 func startsAnObject(text []byte) bool {
-	for _, b := range text {
-		if b > ' ' && b < utf8.RuneSelf {
-			return b == '{'
-		}
-	}
-	return false
+	return xslices.Find(text, func(b byte) bool { return b > ' ' && b < utf8.RuneSelf }) == '{'
 }
 
 // bare strips all potentially secret parts from a URL.

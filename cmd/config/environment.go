@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // rabbitmqVariables maps RabbitMQ's environment variables to the equivalent keys.
@@ -155,10 +156,7 @@ func ignoredVariables() []string {
 	for _, option := range tlsOptions {
 		names = append(names, "MANAGEMENT_SSL_"+strings.ToUpper(option))
 	}
-	for i := range names {
-		names[i] = "RABBITMQ_" + names[i]
-	}
-	return names
+	return xslices.Map(names, func(name string) string { return "RABBITMQ_" + name })
 }
 
 var (

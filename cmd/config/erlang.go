@@ -181,12 +181,7 @@ func (e *erlangState) applyTuning() (errs error) {
 
 // nameOf returns the Erlang name of the entry that has given a setting its value, or "".
 func (e *erlangState) nameOf(row *Setting) string {
-	for _, entry := range e.entries {
-		if entry.Key == row.setAs && entry.Place() == row.source {
-			return entry.Name
-		}
-	}
-	return ""
+	return xslices.Find(e.entries, func(entry advanced.Entry) bool { return entry.Key == row.setAs && entry.Place() == row.source }).Name
 }
 
 // checkDefinitionSources reports each source of definitions but the first. RabbitMQ imports them all, and Warren only one.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Each of RabbitMQ's keys has one of three fates. The table of settings applies it, or one of the two lists here says that it is refused or
@@ -121,12 +122,8 @@ func fateOf(key, value string) fate {
 }
 
 func harmlessIn(list []harmlessKeys, key string) fate {
-	for _, h := range list {
-		if advanced.Like(h.keys, key) {
-			return fate{true, h.reason}
-		}
-	}
-	return fate{}
+	h := xslices.Find(list, func(h harmlessKeys) bool { return advanced.Like(h.keys, key) })
+	return fate{h.keys != "", h.reason}
 }
 
 // restrictionsReference returns the rows of the documentation table of refused keys.

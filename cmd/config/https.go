@@ -52,12 +52,8 @@ func partialChain(prefix string, to *bool) Setting {
 }
 
 func expiryWarning(to *time.Duration) Setting {
-	days := duration(to, 24*time.Hour)
 	return Setting{Flag: "certificate-expiry-warning", Default: "28d",
-		Value: parsed(to, days.kind, func(s string) (time.Duration, error) {
-			d, err := days.parse(s)
-			return max(d, time.Nanosecond), err // 0 would select the default
-		}),
+		Value:   positiveDuration(to, 24*time.Hour),
 		Meaning: "How long before its expiry a certificate in use becomes a finding of doctor and raises an alert. A number without a unit is in days."}
 }
 

@@ -90,7 +90,7 @@ func bounded(to *time.Duration) *value[time.Duration] {
 }
 
 // orNothing parses a string, and treats "none" as empty.
-func orNothing(to *string) *value[string] { return parsed(to, "text", orNone) }
+func orNothing(to *string) *value[string] { return text(to).withWord("none", "") }
 
 // query parses and validates an LDAP query.
 func query(to *string, check func(string) error) *value[string] {

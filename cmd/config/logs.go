@@ -32,7 +32,7 @@ func (s *Settings) logs() []Setting {
 			Value: oneOf(&c.InFile.JSON, formats()...), Meaning: "Log format of the log file: text or json."},
 		{Keys: "log.file.rotation.size", Flag: "log-file-size", Default: "0", Value: size(&c.File.Size),
 			Meaning: "Rotate the log file when it reaches this size. 0 disables rotation by size."},
-		{Keys: "log.file.rotation.date", Flag: "log-file-date", Value: schedule(&c.File.Each),
+		{Keys: "log.file.rotation.date", Flag: "log-file-date", Value: parsed(&c.File.Each, "schedule", logs.ParseSchedule),
 			Meaning: "Rotate the log file on a schedule, such as $D0 (every midnight), $W0D23 (Sundays at 23:00) or $M1D0 (the first day of each month)."},
 		{Keys: "log.file.rotation.count", Flag: "log-file-count", Default: "5", Value: number(&c.File.Keep, 0), Meaning: "Number of rotated log files to keep."},
 	}

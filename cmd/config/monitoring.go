@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // monitoring returns the settings of the metrics and health probe endpoints.
@@ -38,7 +39,9 @@ func (s *Settings) monitoring() []Setting {
 				"The node sends spans for messages whose traceparent header requests tracing (default: no tracing)."},
 		{Flag: "traces-headers", Secret: true, Value: text(&c.TracesHeaders),
 			Meaning: "Headers for the OpenTelemetry collector, such as an API key. The format is that of OTEL_EXPORTER_OTLP_HEADERS: name=value,name=value."},
-		tracesCA(&c.TracesCA), expiryWarning(&c.Certificates.ExpiryWarning),
+		{Flag: "traces-ca", Value: text(&c.TracesCA),
+			Meaning: "PEM file with the CA certificates that verify the OpenTelemetry collector (default: the system's CA certificates)."},
+		expiryWarning(&c.Certificates.ExpiryWarning),
 	})
 }
 
@@ -74,11 +77,7 @@ var ages = map[string]string{"minute": "60", "hour": "3600", "day": "86400"}
 
 // spans combines lines of the form "<prefix>.<retention period> = <sampling interval>" into one value.
 func spans(found []conf.Setting) string {
-	list := make([]string, len(found))
-	for i, s := range found {
-		age := last(s.Key)
-		list[i] = cmp.Or(ages[age], age) + ":" + s.Value
-	}
+	list := xslices.Map(found, func(s conf.Setting) string { return cmp.Or(ages[last(s.Key)], last(s.Key)) + ":" + s.Value })
 	return strings.Join(list, ",")
 }
 

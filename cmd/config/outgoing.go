@@ -77,8 +77,3 @@ func (s *Settings) links() []Setting {
 	return append(linkTLS("amqp_client.ssl_options", "an AMQP 0-9-1 shovel or a federation link", &s.Node.LinkTLS.AMQP091),
 		linkTLS("amqp10_client.ssl_options", "an AMQP 1.0 shovel", &s.Node.LinkTLS.AMQP10)...)
 }
-
-func tracesCA(to *string) Setting {
-	return Setting{Flag: "traces-ca", Value: text(to),
-		Meaning: "PEM file with the CA certificates that verify the OpenTelemetry collector (default: the system's CA certificates)."}
-}

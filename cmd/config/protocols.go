@@ -234,12 +234,7 @@ func listenerAddress(defaultPort string) func([]conf.Setting) string {
 
 // origins parses a list of web origins. As in RabbitMQ, "none" means an empty list.
 func origins(to *[]string) *value[[]string] {
-	return parsed(to, "list", func(s string) ([]string, error) {
-		if s == "" || s == "none" {
-			return nil, nil
-		}
-		return split(s), nil
-	})
+	return words(to).withWord("none", nil).withWord("", nil)
 }
 
 // completeProtocols fills in the protocol settings that depend on several keys.

@@ -18,12 +18,7 @@ func crlCheck(r *certs.Revocation, prefixes ...string) Setting {
 	v := oneOf(&r.Check, mode{"false", certs.CheckNone}, mode{"true", certs.CheckChain}, mode{"peer", certs.CheckPeer},
 		mode{"best_effort", certs.CheckBestEffort})
 	return Setting{Keys: keysUnder(prefixes, "crl_check"), Default: "false",
-		Value: parsed(&r.Check, v.kind, func(s string) (certs.CRLCheck, error) {
-			if s == "none" { // earlier releases accept it for identity providers
-				s = "false"
-			}
-			return v.parse(s)
-		}),
+		Value: v.withWord("none", certs.CheckNone), // earlier releases accept it for identity providers
 		Meaning: "Which of a peer's certificates to check against the revocation lists in " + prefixes[0] + ".crl_sources: true (the whole chain), " +
 			"peer (only its own), best_effort (the whole chain, but an unknown status passes) or false."}
 }

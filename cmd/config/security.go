@@ -22,7 +22,7 @@ func (s *Settings) security() []Setting {
 			Meaning: "SASL mechanisms offered to clients, comma separated: PLAIN, AMQPLAIN, EXTERNAL or ANONYMOUS."},
 		{Keys: "loopback_users.$ loopback_users", Flag: "loopback-users", Default: "guest", Value: wordsOrNone(&c.LoopbackUsers), Read: switched,
 			Meaning: "Users that can connect only from localhost, comma separated. Use none to let every user connect remotely."},
-		{Keys: "anonymous_login_user", Flag: "anonymous-login-user", Default: "guest", Value: parsed(&c.Auth.AnonymousUser, "text", orNone),
+		{Keys: "anonymous_login_user", Flag: "anonymous-login-user", Default: "guest", Value: orNothing(&c.Auth.AnonymousUser),
 			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins. " +
 				"If you set it, it also applies to MQTT clients without credentials."},
 		{Keys: "anonymous_login_pass", Flag: "anonymous-login-pass", Default: "guest", Secret: true, Value: text(&c.Auth.AnonymousPassword),
@@ -115,14 +115,6 @@ func mechanisms(s string) ([]string, error) {
 		}
 	}
 	return names, nil
-}
-
-// orNone maps "none" to the empty string.
-func orNone(s string) (string, error) {
-	if s == "none" {
-		return "", nil
-	}
-	return s, nil
 }
 
 func depth(s string) (*int, error) {

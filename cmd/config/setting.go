@@ -116,12 +116,9 @@ func last(key string) string {
 
 // items joins the lines' values with commas. It returns "none" if any value is "none", as in "listeners.tcp = none".
 func items(found []conf.Setting) string {
-	var list []string
-	for _, s := range found {
-		if s.Value == "none" {
-			return "none"
-		}
-		list = append(list, s.Value)
+	list := xslices.Map(found, func(s conf.Setting) string { return s.Value })
+	if slices.Contains(list, "none") {
+		return "none"
 	}
 	return strings.Join(list, ",")
 }

@@ -346,12 +346,12 @@ func (s *Settings) resources() []Setting {
 	c := &s.Node
 	return []Setting{
 		{Keys: "vm_memory_high_watermark.absolute vm_memory_high_watermark.relative", Flag: "memory-watermark",
-			Default: "0.6", Value: limit(&c.Watermark, alarm.ParseWatermark),
+			Default: "0.6", Value: parsed(&c.Watermark, "size", alarm.ParseWatermark),
 			Meaning: "Memory use at which the memory alarm blocks publishers. Give a fraction of the node's available memory, or a size such as 2GB."},
 		{Keys: "total_memory_available_override_value", Flag: "memory", Default: "0", Value: size(&c.MemoryTotal),
 			Meaning: "Memory available to the node. 0 uses the machine's memory or the cgroup limit, whichever is lower."},
 		{Keys: "disk_free_limit.absolute disk_free_limit.relative", Flag: "disk-free-limit", Default: "50MB",
-			Read: diskFree, Value: limit(&c.DiskFreeLimit, alarm.ParseDiskFreeLimit),
+			Read: diskFree, Value: parsed(&c.DiskFreeLimit, "size", alarm.ParseDiskFreeLimit),
 			Meaning: "Free disk space below which the disk alarm blocks publishers. " +
 				"Give a size, or a multiple of the node's memory such as 1.0. The effective limit is at least 160 MiB. " +
 				"0 disables the limit, except on a node with tiered streams."},

@@ -69,10 +69,7 @@ type integer interface {
 
 // number parses an integer. The last argument is the value to store for "infinity".
 func number[T integer](to *T, unlimited T) *value[T] {
-	return &value[T]{to: to, kind: "number", parse: func(s string) (T, error) {
-		if s == infinity {
-			return unlimited, nil
-		}
+	return parsed(to, "number", func(s string) (T, error) {
 		n, err := strconv.ParseUint(s, 10, 63)
 		if errors.Is(err, strconv.ErrSyntax) {
 			return 0, fmt.Errorf("%q is not a whole number of 0 or more", s)
@@ -85,7 +82,7 @@ func number[T integer](to *T, unlimited T) *value[T] {
 			return 0, fmt.Errorf("%q is too large; the maximum is %d", s, most)
 		}
 		return T(n), nil
-	}}
+	}).withWord(infinity, unlimited)
 }
 
 func size[T integer](to *T) *value[T] {
@@ -105,22 +102,7 @@ func sizeOrInfinity[T integer](to *T, unlimited T) *value[T] {
 
 // rate parses bytes per second. 0 means no limit, and is stored as a negative value.
 func rate(to *int64) *value[int64] {
-	return &value[int64]{to: to, kind: "size", parse: func(s string) (int64, error) {
-		n, err := alarm.ParseBytes(s)
-		switch {
-		case err != nil:
-			return 0, err
-		case n > math.MaxInt64:
-			return 0, fmt.Errorf("%q is too large", s)
-		case n == 0:
-			return -1, nil
-		}
-		return int64(n), nil
-	}}
-}
-
-func limit(to *alarm.Limit, parse func(string) (alarm.Limit, error)) *value[alarm.Limit] {
-	return &value[alarm.Limit]{to: to, kind: "size", parse: parse}
+	return size(to).converted(func(n int64) int64 { return cmp.Or(n, -1) })
 }
 
 // binarySize is like size, but KB, MB and GB are powers of 1024, as in some of RabbitMQ's keys.
@@ -142,10 +124,7 @@ const forever = 100 * 365 * 24 * time.Hour
 
 // duration parses a duration such as 30s or 7d. A bare number is a multiple of unit, as in RabbitMQ.
 func duration(to *time.Duration, unit time.Duration) *value[time.Duration] {
-	return &value[time.Duration]{to: to, kind: "time", parse: func(s string) (time.Duration, error) {
-		if s == infinity {
-			return forever, nil
-		}
+	return parsed(to, "time", func(s string) (time.Duration, error) {
 		if n, err := strconv.ParseUint(s, 10, 64); err == nil {
 			return time.Duration(min(n, uint64(forever/unit))) * unit, nil
 		}
@@ -154,7 +133,12 @@ func duration(to *time.Duration, unit time.Duration) *value[time.Duration] {
 			return 0, fmt.Errorf("%q is not a valid duration; use a value such as 30s, 10m or 7d", s)
 		}
 		return min(d, forever), nil
-	}}
+	}).withWord(infinity, forever)
+}
+
+// positiveDuration is like duration, but turns 0 into one nanosecond, because 0 would select the default.
+func positiveDuration(to *time.Duration, unit time.Duration) *value[time.Duration] {
+	return duration(to, unit).converted(func(d time.Duration) time.Duration { return max(d, time.Nanosecond) })
 }
 
 // parseTime extends time.ParseDuration with weeks and days, as in 1w2d12h.
@@ -251,10 +235,6 @@ func level(to *slog.Level) *value[slog.Level] {
 	return &value[slog.Level]{to: to, kind: "level", parse: logs.ParseLevel}
 }
 
-func schedule(to *logs.Schedule) *value[logs.Schedule] {
-	return &value[logs.Schedule]{to: to, kind: "schedule", parse: logs.ParseSchedule}
-}
-
 // channels parses the channel limit of a connection. 0 means the protocol's maximum.
 func channels(to *uint16) *value[uint16] {
 	return number(to, math.MaxUint16).converted(func(n uint16) uint16 { return cmp.Or(n, math.MaxUint16) })
@@ -263,10 +243,7 @@ func channels(to *uint16) *value[uint16] {
 // addresses parses comma-separated addresses. The last argument is the value to store for "none".
 func addresses(to *string, nowhere string) *value[string] {
 	one := address(new(string)).parse
-	return &value[string]{to: to, kind: "addresses", parse: func(s string) (string, error) {
-		if s == "none" {
-			return nowhere, nil
-		}
+	return parsed(to, "addresses", func(s string) (string, error) {
 		all := split(s)
 		for i, a := range all {
 			var err error
@@ -275,15 +252,12 @@ func addresses(to *string, nowhere string) *value[string] {
 			}
 		}
 		return strings.Join(all, ","), nil
-	}}
+	}).withWord("none", nowhere)
 }
 
 // address parses a listen address of the form host:port. Like RabbitMQ, it also accepts a bare port.
 func address(to *string) *value[string] {
-	return &value[string]{to: to, kind: "address", parse: func(s string) (string, error) {
-		if s == "" {
-			return "", nil
-		}
+	return parsed(to, "address", func(s string) (string, error) {
 		i := strings.LastIndexByte(s, ':')
 		host, port := s[:max(i, 0)], s[i+1:]
 		if strings.Contains(host, ":") && !strings.HasPrefix(host, "[") {
@@ -293,5 +267,5 @@ func address(to *string) *value[string] {
 			return "", fmt.Errorf("%q is not a valid address; use host:port or a port number", s)
 		}
 		return host + ":" + port, nil
-	}}
+	}).withWord("", "")
 }

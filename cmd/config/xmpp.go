@@ -11,16 +11,10 @@ import (
 func (s *Settings) xmpp() []Setting {
 	x := &s.Node.XMPP
 	const entries = "Entries are comma separated and have the form user@domain, *@domain or * (default: nobody)."
-	domain := func(text string) (string, error) {
-		if text == "" {
-			return "", nil
-		}
-		return xmpp.ParseDomain(text)
-	}
 	return keyed(
 		Setting{Keys: "xmpp.server", Value: text(&x.Server),
 			Meaning: "Address of the XMPP server's listener for components, such as localhost:5347. An address turns the XMPP gateway on."},
-		Setting{Keys: "xmpp.domain", Value: parsed(&x.Domain, "domain", domain),
+		Setting{Keys: "xmpp.domain", Value: parsed(&x.Domain, "domain", xmpp.ParseDomain).withWord("", ""),
 			Meaning: "Domain of the XMPP component, such as amqp.example.org. Use the same value on all nodes."},
 		Setting{Keys: "xmpp.secret", Secret: true, Value: text(&x.Secret), Meaning: "Secret that the XMPP server shares with the component."},
 		Setting{Keys: "xmpp.vhost", Default: "/", Value: text(&x.VHost), Meaning: "Virtual host that the XMPP gateway serves."},

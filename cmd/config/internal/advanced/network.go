@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/internal/erlang"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // listeners converts a list of Port, {Host, Port} and {Host, Port, Family}.
@@ -73,11 +74,7 @@ func hostText(term any) (string, bool) {
 // ciphers converts a list of cipher suites, or their names in one string with colons.
 func ciphers(n node) {
 	if names, is := n.value.(erlang.String); is {
-		var list erlang.List
-		for name := range strings.SplitSeq(string(names), ":") {
-			list = append(list, erlang.String(name))
-		}
-		n.value = list
+		n.value = erlang.List(xslices.Map(strings.Split(string(names), ":"), func(name string) any { return erlang.String(name) }))
 	}
 	allowList(cipherSuite)(n)
 }
