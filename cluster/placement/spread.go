@@ -3,6 +3,8 @@ package placement
 import (
 	"cmp"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Mobility says how Spread may change the leader of a group.
@@ -40,18 +42,12 @@ const (
 //
 // If the search exceeds searchSteps, Spread returns the best result so far. No single move or swap can improve that result.
 func Spread(nodes []string, groups []Leadership) []string {
-	s := spread{nodes: nodes, groups: groups, at: make([]int, len(groups))}
-	for i, g := range groups {
-		s.at[i] = slices.Index(nodes, g.Leader)
-	}
+	at := xslices.Map(groups, func(g Leadership) int { return slices.Index(nodes, g.Leader) })
+	s := spread{nodes: nodes, groups: groups, at: at}
 	s.improve()
 	s.search()
 	s.improve()
-	leaders := make([]string, len(groups))
-	for i, node := range s.at {
-		leaders[i] = nodes[node]
-	}
-	return leaders
+	return xslices.Map(s.at, func(node int) string { return nodes[node] })
 }
 
 // spread is an assignment of groups to nodes. Both are addressed by index.

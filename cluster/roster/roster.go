@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/unresponsive"
 	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -166,13 +167,10 @@ func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool 
 	if r.cfg.Local.Close(name, reason) {
 		return true
 	}
-	found := false
-	for _, a := range queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
+	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
 		return c.Close(ctx, &pb.RosterCloseRequest{Name: name, Reason: reason})
-	}) {
-		found = found || a.GetFound()
-	}
-	return found
+	})
+	return slices.ContainsFunc(replies, (*pb.RosterCloseReply).GetFound)
 }
 
 // TakeOver closes the MQTT connections with the given client ID on all other reachable nodes. If the same ID connects to two nodes at once,
@@ -198,13 +196,10 @@ func (r *Roster) AwaitRouted(ctx context.Context, vhost string, filters []string
 func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	theirs := make(chan [][]byte, 1)
 	go func() {
-		var all [][]byte
-		for _, a := range queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterAskReply, error) {
+		replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterAskReply, error) {
 			return c.Ask(ctx, &pb.RosterAskRequest{Question: question}, grpc.MaxCallRecvMsgSize(maxResponseBytes))
-		}) {
-			all = append(all, a.GetAnswer())
-		}
-		theirs <- all
+		})
+		theirs <- xslices.Map(replies, (*pb.RosterAskReply).GetAnswer)
 	}()
 	own := r.cfg.Local.Answer(ctx, question)
 	return append([][]byte{own}, <-theirs...)

@@ -29,11 +29,7 @@ const (
 // SplitServerID splits a ServerID into the node name and the incarnation. The name may contain an "@", as in rabbit@host, but the
 // incarnation may not.
 func SplitServerID(id string) (name, incarnation string, ok bool) {
-	at := strings.LastIndexByte(id, '@')
-	if at < 0 {
-		return id, "", false
-	}
-	return id[:at], id[at+1:], true
+	return strings.CutLast(id, "@")
 }
 
 // NodeName returns the name part of a ServerID (name@incarnation).

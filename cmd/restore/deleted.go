@@ -2,9 +2,7 @@ package restore
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
@@ -23,10 +21,7 @@ func (r *run) countDeleted(ctx context.Context, objects []restore.Queue) (total 
 			DeadLetters uint64 `json:"messages_dlx"`
 			Delayed     uint64 `json:"messages_delayed"`
 		}
-		text, err := r.node.Exchange(ctx, http.MethodGet, path, nil, nil)
-		if err == nil {
-			err = json.Unmarshal(text, &counts)
-		}
+		err := r.get(ctx, path, &counts)
 		switch {
 		case ctx.Err() != nil:
 			return 0, ctx.Err()

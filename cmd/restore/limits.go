@@ -10,6 +10,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // ErrLimit means that the restore was refused up front, because it would have hit a cluster limit midway, possibly after deleting queues.
@@ -73,11 +75,11 @@ func (p *plan) checkClusterLimits(c cluster) error {
 // removed returns the queues and exchanges that the plan deletes, plus the auto-delete exchanges that may be deleted
 // as a result. The plan redeclares those exchanges.
 func (p *plan) removed(c cluster) map[restore.Name]bool {
-	deleted := make(map[restore.Name]bool)
-	for _, q := range p.deletions {
-		deleted[q.Name] = true
-	}
-	return withAutoDeleted(deleted, c.definitions)
+	return withAutoDeleted(namesOf(p.deletions), c.definitions)
+}
+
+func namesOf(queues []restore.Queue) map[restore.Name]bool {
+	return xmaps.SetOf(xslices.Map(queues, func(q restore.Queue) restore.Name { return q.Name }))
 }
 
 // isSkippedExchange reports whether d is an exchange that an import does not declare.
@@ -90,16 +92,11 @@ func (d definition) isSkippedExchange() bool {
 // virtual hosts that already have a limit. In any other virtual host, the import sets the backup's limit after creating the queues.
 func (p *plan) checkQueueLimits(c cluster) error {
 	limits, queues, existing := make(map[string]int64), make(map[string]int64), make(map[string]bool)
-	deleted := make(map[[2]string]bool)
-	for _, q := range p.deletions {
-		if !q.Exchange {
-			deleted[[2]string{q.VHost, q.Name.Name}] = true
-		}
-	}
+	deleted := namesOf(p.deletions)
 	for _, d := range c.definitions {
 		if limit, ok := d.queueLimit(); ok {
 			limits[d.vhost()] = limit
-		} else if d.list == "queues" && !deleted[[2]string{d.vhost(), d.text("name")}] {
+		} else if name, _ := d.name(); d.list == "queues" && !deleted[name] {
 			existing[d.String()] = true
 			queues[d.vhost()]++
 		}

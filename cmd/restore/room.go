@@ -65,10 +65,7 @@ func (a *arrivals) measure(file io.Reader, p *plan, status map[restore.Name]rest
 	if err != nil {
 		return err
 	}
-	planned := make(map[restore.Name]bool)
-	for _, q := range p.queues {
-		planned[q.Name] = true
-	}
+	planned := namesOf(p.queues)
 	for {
 		record, err := reader.Next()
 		if err == io.EOF {

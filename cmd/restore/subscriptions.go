@@ -30,14 +30,11 @@ func subscriptionOf(d definition) (s subscription, ok bool) {
 // have changed them. The time of the promotion is nil if it is unknown.
 func (r *run) planSubscriptions(ctx context.Context, p *plan, saved, live export, promoted *time.Time) error {
 	existing, after := make(map[subscription]bool), newModel(live.definitions, p.definitions)
+	used := make(map[string]map[string]bool) // by virtual host
 	for _, d := range live.definitions {
 		if s, ok := subscriptionOf(d); ok {
 			existing[s] = true
-		}
-	}
-	used := make(map[string]map[string]bool) // by virtual host
-	for _, d := range live.definitions {
-		if d.list == "vhosts" {
+		} else if d.list == "vhosts" {
 			used[d.vhost()] = nil
 		}
 	}

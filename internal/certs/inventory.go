@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // refreshInterval is the longest time for which a change goes unnoticed if there is no handshake.
@@ -73,10 +74,7 @@ func (v *Inventory) acquire(key any, fallback *entry) (_ *entry, release func())
 	if e == nil {
 		return nil, nil
 	}
-	if v.entries == nil {
-		v.entries = make(map[any]*entry)
-	}
-	v.entries[key] = e
+	xmaps.Put(&v.entries, key, e)
 	e.users++
 	return e, sync.OnceFunc(func() {
 		v.mu.Lock()

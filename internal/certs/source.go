@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
@@ -46,9 +47,7 @@ func (a *attempt[T]) retryDue() bool { return a.failure != "" && time.Since(a.at
 // Open loads the files. load gets the contents in use, which are nil at first. If it returns contents along with an error, they are used,
 // and the error is reported. Open fails only if there are no contents. logger may be nil.
 func Open[T Contents](files Files, logger *slog.Logger, load func(previous *T) (*T, error)) (*Source[T], error) {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 	s := &Source[T]{files: files, load: load, logger: logger}
 	first, err := s.attempt(nil)
 	if first.contents == nil {

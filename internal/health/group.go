@@ -3,6 +3,8 @@ package health
 import (
 	"fmt"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // MaxLag is the largest lag, in entries, of an up-to-date replica. It is nonzero because some entries are always in flight under load.
@@ -255,13 +257,8 @@ func (g *Group) Lists(node string) bool {
 }
 
 // Voting returns the number of replicas that take part in commits.
-func (g *Group) Voting() (n int) {
-	for i := range g.Replicas {
-		if g.Replicas[i].votes() {
-			n++
-		}
-	}
-	return n
+func (g *Group) Voting() int {
+	return xslices.Count(g.Replicas, func(r Replica) bool { return r.votes() })
 }
 
 // NeedsDirectory reports whether the group waits for the earlier data directory of a node that runs on another one now. Only an operator

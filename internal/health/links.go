@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/internal/linkfault"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // GossipBlocked is the fault of a link that works, although gossip has long considered the peer dead.
@@ -123,14 +124,10 @@ func (n *Node) applyPaths() (unreachable bool) {
 
 // lastState returns what a node that is down announced in its last heartbeat.
 func (n *Node) lastState() Reason {
-	for _, why := range []Reason{
-		{DiskFailed, "its disk failed or became read-only"}, {Stopping, "it was shut down"}, {DiskStalled, "its disk was stalled"},
-	} {
-		if slices.ContainsFunc(n.Paths, func(p Path) bool { return p.Announced == why.Cause }) {
-			return why
-		}
-	}
-	return Reason{}
+	reasons := []Reason{{DiskFailed, "its disk failed or became read-only"}, {Stopping, "it was shut down"}, {DiskStalled, "its disk was stalled"}}
+	return xslices.Find(reasons, func(why Reason) bool {
+		return slices.ContainsFunc(n.Paths, func(p Path) bool { return p.Announced == why.Cause })
+	})
 }
 
 // explained reports whether a problem of one of the two nodes accounts for a path's fault.

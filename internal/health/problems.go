@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/plural"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // The kinds of Problem. They are also the kinds of the doctor's findings, so they must not change.
@@ -87,15 +88,9 @@ func (c *Cluster) problems() (found []Problem) {
 
 // causesFirst moves the problems that make running nodes look down to the front.
 func causesFirst(problems []Problem) []Problem {
-	var causes, rest []Problem
-	for _, p := range problems {
-		if p.Kind == SecretMismatch || p.Kind == AddressGone {
-			causes = append(causes, p)
-		} else {
-			rest = append(rest, p)
-		}
-	}
-	return append(causes, rest...)
+	isCause := func(p Problem) bool { return p.Kind == SecretMismatch || p.Kind == AddressGone }
+	causes := xslices.Filter(problems, isCause)
+	return append(causes, slices.DeleteFunc(slices.Clone(problems), isCause)...)
 }
 
 func (c *Cluster) nodeProblems(n *Node) (found []Problem) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 const (
@@ -330,10 +331,8 @@ func (h *Holder) openAccount() *budget.Account {
 	if h.proven {
 		pool += provenSuffix
 	}
-	if c.holders == nil {
-		c.holders = make(map[*Holder]struct{})
-	}
-	h.account, c.holders[h] = c.budget.Account(budget.Delivering, pool), struct{}{}
+	h.account = c.budget.Account(budget.Delivering, pool)
+	xmaps.Put(&c.holders, h, struct{}{})
 	if !h.proven {
 		h.account.AlternateTurns()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -55,10 +56,8 @@ func (r *Record) Search(ctx context.Context, q Query, limit int, visible func(Ca
 		}
 	}
 	found.trim()
-	result.Entries, result.More = make([]Entry, len(found.entries)), found.more
-	for i := range found.entries {
-		result.Entries[i] = found.entries[i].decode(q.VHost)
-	}
+	result.Entries = xslices.Map(found.entries, func(e storedEntry) Entry { return e.decode(q.VHost) })
+	result.More = found.more
 	return result, nil
 }
 

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -29,13 +30,10 @@ func IntegerIn(v any, least, most int64) (int64, error) {
 // Float reads a finite number that may have a fraction.
 func Float(v any) (float64, error) {
 	n := read(v)
-	if n.err == ErrRange && !math.IsInf(n.float, 0) {
+	if n.err == nil || (n.err == ErrRange && !math.IsInf(n.float, 0)) {
 		return n.float, nil
 	}
-	if n.err != nil {
-		return 0, n.err
-	}
-	return n.float, nil
+	return 0, n.err
 }
 
 // Milliseconds reads a duration in milliseconds, which may be negative. It rounds a fraction away from zero, so that a delay never ends
@@ -119,11 +117,7 @@ func fromFloat(f float64) number {
 		return number{float: f, err: ErrRange}
 	}
 	whole, fraction := math.Modf(f)
-	n := number{whole: int64(whole), float: f}
-	if fraction != 0 {
-		n.rest = int64(math.Copysign(1, fraction))
-	}
-	return n
+	return number{whole: int64(whole), rest: int64(cmp.Compare(fraction, 0)), float: f}
 }
 
 // fromText reads a number that a person may have typed. It refuses text such as "60.000", which means 60000 in many countries.
@@ -196,12 +190,7 @@ func cutSign(text string) (negative bool, rest string) {
 }
 
 func isDigits(text string) bool {
-	for i := range len(text) {
-		if text[i] < '0' || text[i] > '9' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(text, func(r rune) bool { return r < '0' || r > '9' })
 }
 
 // decimal091 has the fields of an AMQP 0-9-1 decimal, whose value is Value / 10^Scale. Packages wire and topology each define such a type.

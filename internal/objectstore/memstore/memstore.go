@@ -80,10 +80,7 @@ func (s *Store) SetContent(key string, data []byte) {
 		delete(s.objects, key)
 		return
 	}
-	if s.objects == nil {
-		s.objects = make(map[string]object)
-	}
-	s.objects[key] = object{objectstore.Object{Key: key, Size: int64(len(data)), ETag: fmt.Sprintf("%x", md5.Sum(data)), Modified: time.Now()}, data}
+	xmaps.Put(&s.objects, key, object{objectstore.Object{Key: key, Size: int64(len(data)), ETag: fmt.Sprintf("%x", md5.Sum(data)), Modified: time.Now()}, data})
 }
 
 func (s *Store) find(key string) (object, bool) {

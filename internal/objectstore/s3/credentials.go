@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -50,12 +52,8 @@ func (c *credentialCache) get(ctx context.Context) (credentials.Value, error) {
 	if isValid(value) {
 		return value, nil
 	}
-	if fetching != nil {
-		select {
-		case <-fetching:
-		case <-ctx.Done():
-			return credentials.Value{}, context.Cause(ctx)
-		}
+	if fetching != nil && !wait.On(ctx, fetching) {
+		return credentials.Value{}, context.Cause(ctx)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

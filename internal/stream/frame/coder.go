@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // MaxString is the maximum length of a string. The next length, -1 as a signed number, means a null string.
@@ -169,10 +171,7 @@ func table[V any](c *coder, v *map[string]V, value func(*coder, *V)) {
 		var element V
 		text(c, &key)
 		value(c, &element)
-		if *v == nil {
-			*v = make(map[string]V)
-		}
-		(*v)[key] = element
+		xmaps.Put(v, key, element)
 		c.bad = c.bad || len(*v) > MaxElements
 	}
 }

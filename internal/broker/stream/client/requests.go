@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/internal/stream/frame"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // HasCode reports whether err is a refusal with the given code.
@@ -132,11 +133,8 @@ func (c *Conn) NextOutcome() (ids []uint64, code frame.Code, err error) {
 	case *frame.PublishConfirm:
 		return m.IDs, frame.OK, nil
 	case *frame.PublishError:
-		for _, f := range m.Failures {
-			ids = append(ids, f.ID)
-		}
-		if len(ids) > 0 && m.Failures[0].Code != frame.OK {
-			return ids, m.Failures[0].Code, nil
+		if len(m.Failures) > 0 && m.Failures[0].Code != frame.OK {
+			return xslices.Map(m.Failures, func(f frame.Failure) uint64 { return f.ID }), m.Failures[0].Code, nil
 		}
 	}
 	return nil, 0, fmt.Errorf("protocol error: %v instead of a confirm", command.Key())

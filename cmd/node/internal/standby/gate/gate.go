@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
@@ -132,22 +133,15 @@ func (g *Gate) Collect(f *metrics.Families) {
 	f.Gauge("warren_standby_lag_seconds", "Time since the standby's recovery point, or since its first copy began. +Inf if unknown.", lag)
 	f.Gauge("warren_standby_remaining_bytes", "Estimated bytes that the standby has yet to copy. NaN if unknown.", left)
 	f.Gauge("warren_standby_lag_alarm", "1 while publishers are blocked because the standby's lag exceeds max-lag.",
-		gauge(standby.BlocksPublishers(s, now)))
+		gauge.Of(standby.BlocksPublishers(s, now)))
 	for _, role := range []pair.Role{pair.Primary, pair.Standby, pair.Fenced} {
 		f.Gauge("warren_standby_role", "1 for this cluster's role in its pair, and 0 for the other roles.",
-			gauge(role == s.Role), "role", string(role))
+			gauge.Of(role == s.Role), "role", string(role))
 	}
 	for _, c := range []standby.Condition{
 		standby.Copying, standby.Following, standby.Lagging, standby.Stopped, standby.Switching, standby.Diverged,
 	} {
 		f.Gauge("warren_standby_state", "1 for the state of the pair, and 0 for the other states.",
-			gauge(c == status.State), "state", string(c))
+			gauge.Of(c == status.State), "state", string(c))
 	}
-}
-
-func gauge(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }
