@@ -82,7 +82,9 @@ func (s *stored) properties091(own []byte, modified wire10.Raw, maxBytes int) []
 		if string(name) == headerDeaths {
 			value = withoutDeathTimes(value)
 		}
-		t.add(name, value)
+		if !t.add(name, value) && string(name) == headerDeaths {
+			t.seen[headerDeaths] = struct{}{} // a publisher's value must not pass for the broker's
+		}
 	}
 	t.add([]byte("x-message-id"), messageID)
 	t.add([]byte("x-correlation-id"), correlationID)

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/dryrun"
 )
@@ -233,5 +234,43 @@ func TestDryRunsOfMessageRoutesCheckThePermissionsOnResources(t *testing.T) {
 	refused(all)
 	if w.operated != nil || len(*published) > 0 {
 		t.Errorf("operations %+v, %d copies", w.operated, len(*published))
+	}
+}
+
+// A list omits an x-death that is too large for the converted headers, but the leader would read it.
+func TestARestrictedReplayPassesOnNoMessageWithoutAVisibleDeath(t *testing.T) {
+	w := newWorld(t)
+	w.keep(0)
+	w.store(0, deadLetter(t, "q", queue.Rejected, wire.Properties{}), migrated(t, nil))
+	w.top.SetLevel(level.Seventh)
+	w.addUser("m", "management", "/")
+	w.permissions[0].Write = "^q$"
+	got := w.as("m", requeueOfQ+`{"filter":{}}`)
+	if !strings.Contains(got.Body.String(), `"failed":1`) || len(w.operated) != 1 || !reflect.DeepEqual(w.operated[0].Numbers, []uint64{1}) {
+		t.Errorf("%d %s, operations %+v", got.Code, got.Body, w.operated)
+	}
+}
+
+func TestTheDryRunOfAReplayWarnsThatAnMQTTSessionNeedsItsSubscription(t *testing.T) {
+	w := newWorld(t)
+	w.keep(0)
+	w.store(0, migrated(t, rejectedBy("mqtt-subscription-aqos1")))
+	w.top.SetLevel(level.Seventh)
+	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "mqtt-subscription-aqos1", Durable: true}}); err != nil {
+		t.Fatal(err)
+	}
+	w.steps([]step{{requeueOfQ + `{"numbers":[1],"original_address":true,"dry_run":true}`, 200, `"warning":"An MQTT session discards`}})
+}
+
+func TestAnEditFinishesIfItsClientLeavesWhileTheCopyIsStored(t *testing.T) {
+	w, b, _ := forEditing(t, 0, deadLetter(t, "full", queue.Rejected, wire.Properties{}))
+	ctx, leave := context.WithCancel(t.Context())
+	b.OnPublish = func(storing context.Context, _ *queue.Message) error {
+		leave()
+		return storing.Err()
+	}
+	request := httptest.NewRequestWithContext(ctx, "POST", messagesOfQ+"/edit", strings.NewReader(`{"number":1,"published_at":7}`))
+	if w.server.Operator().ServeHTTP(httptest.NewRecorder(), request); ctx.Err() == nil || len(w.operated) != 1 {
+		t.Errorf("%v, operations %+v", ctx.Err(), w.operated)
 	}
 }

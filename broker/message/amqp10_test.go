@@ -441,3 +441,16 @@ func FuzzFrom091(f *testing.F) {
 		}
 	})
 }
+
+func TestAPublishersDeathsDoNotReplaceAStoredHeaderThatIsTooLarge(t *testing.T) {
+	forged := w.Array{Type: w.TypeMap, Items: []any{symbols("queue", "mine", "reason", w.Symbol("rejected"))}}
+	m := publish(t, annotations("x-opt-deaths", forged), data("body"))
+	stored := wire.Table{"x-death": []any{wire.Table{"queue": "secret", "reason": "rejected", "routing-keys": []any{strings.Repeat("k", 140_000)}}}}
+	var err error
+	if m.Properties, err = (wire.Properties{Headers: stored}).Append(nil); err != nil {
+		t.Fatal(err)
+	}
+	m.Died = true
+	p, _ := convert(t, m)
+	equal(t, "x-death", p.Headers["x-death"], nil)
+}

@@ -131,7 +131,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 		{list("users"), maxConcurrency, i.user},
 		{list("global_parameters"), 1, i.global},
 		{list("exchanges"), maxConcurrency, i.exchange},
-		{func() []entry { return inheritedFirst(i.entries("policies")) }, 1, i.policy},
+		{func() []entry { return safeOrder(i.entries("policies")) }, 1, i.policy},
 		{list("parameters"), 1, i.parameter},
 		{i.queues, maxConcurrency, i.queue},
 		{func() []entry { return i.limits }, 1, i.setParameter},

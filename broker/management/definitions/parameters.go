@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/broker/setting"
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
@@ -104,19 +105,25 @@ func asPolicy(v any) any {
 	return v
 }
 
-// inheritedFirst puts a policy that inherits after all that it can inherit from. Otherwise its limits could remove messages before their
-// dead-letter route exists.
-func inheritedFirst(all []entry) []entry {
+// safeOrder orders policies, if one of them inherits, so that no step discards a message that the complete set keeps. Dead-letter routes come
+// first. The others follow from the highest rank down, so that a limit never applies before the one that overrides it.
+func safeOrder(all []entry) []entry {
 	read := func(e entry) *policy.Policy {
 		p, _ := spec.Policy(e.String("name"), spec.ObjectOf(asPolicy(map[string]any(e.Object)))) // setPolicy reports an invalid one
 		return &p
 	}
-	inherits := func(e entry) bool { return read(e).Inherits() }
-	last := xslices.Filter(all, inherits)
-	slices.SortStableFunc(last, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(read(a).Priority, read(b).Priority), cmp.Compare(b.String("name"), a.String("name")))
+	if !slices.ContainsFunc(all, func(e entry) bool { return read(e).Inherits() }) {
+		return all
+	}
+	ranked := slices.SortedStableFunc(slices.Values(all), func(a, b entry) int {
+		return cmp.Or(cmp.Compare(read(b).Priority, read(a).Priority), cmp.Compare(a.String("name"), b.String("name")))
 	})
-	return append(slices.DeleteFunc(slices.Clone(all), inherits), last...)
+	routes := func(e entry) bool {
+		d := read(e).Definition
+		return setting.DeadLetterExchange.InDefinition(d) != nil || setting.DeadLetterKey.InDefinition(d) != nil
+	}
+	first := xslices.Filter(ranked, routes)
+	return append(first, slices.DeleteFunc(ranked, routes)...)
 }
 
 func (i *importer) policy(ctx context.Context, e entry) error {

@@ -37,16 +37,17 @@ func (o *policyOrder) Apply(ctx context.Context, c topology.Command) (topology.R
 	return o.store.Apply(ctx, c)
 }
 
-func TestImportSetsAPolicyAfterThoseThatItInheritsFrom(t *testing.T) {
+func TestImportSetsInheritedRoutesAndOverridingLimitsFirst(t *testing.T) {
 	o := &policyOrder{store: &store{top: topology.New()}}
 	cfg := config(o.store, "/")
 	cfg.Topology = o
 	_, err := Import(t.Context(), cfg, []byte(`{"policies":[
-		{"name":"a-limit","pattern":"","priority":2,"definition":{"inherit":true,"max-length":1}},
+		{"name":"base","pattern":"","priority":-1,"definition":{"max-length":1}},
+		{"name":"a-limit","pattern":"","priority":2,"definition":{"inherit":true,"max-length":1000}},
 		{"name":"b-key","pattern":"","priority":2,"definition":{"inherit":true,"dead-letter-routing-key":"k"}},
 		{"name":"ttl","pattern":"","priority":1,"definition":{"inherit":true,"message-ttl":5}},
-		{"name":"route","pattern":"","definition":{"dead-letter-exchange":"x"}}]}`))
-	if got := strings.Join(o.names, " "); err != nil || got != "route ttl b-key a-limit" {
+		{"name":"route","pattern":"","definition":{"inherit":true,"dead-letter-exchange":"x"}}]}`))
+	if got := strings.Join(o.names, " "); err != nil || got != "b-key route a-limit ttl base" {
 		t.Errorf("the order is %q: %v", got, err)
 	}
 }

@@ -313,12 +313,17 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			return s.preview(w, r, &q, o, search)
 		}
 		var result operatedJSON
-		if o.Numbers == nil || (o.To != nil && o.To.Back && (o.To.OriginalAddress || checkDefaultWrite(r, q.VHost) != nil)) {
+		replay := o.To != nil && o.To.Back
+		restricted := replay && checkDefaultWrite(r, q.VHost) != nil
+		if o.Numbers == nil || restricted || (replay && o.To.OriginalAddress) {
 			numbers := []uint64{} // only those that were checked, because a message can arrive after its number was looked up
 			err = s.visit(r, &q, o, search, &result, func(m *leader.Browsed) {
-				if !m.Held {
+				switch {
+				case !m.Held && restricted && !s.hasDeath(m): // the leader may see an x-death that a list omits, and that nobody has checked
+					result.Failed, result.Reason = result.Failed+1, neverDied
+				case !m.Held:
 					numbers = append(numbers, m.Number)
-				} else if search.through > 0 || o.Numbers != nil { // the selection is a fixed set, so the result accounts for all of it
+				case search.through > 0 || o.Numbers != nil: // the selection is a fixed set, so the result accounts for all of it
 					result.Held++
 				}
 			})
@@ -335,7 +340,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			return err
 		}
 		s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done)
-		result.Done, result.Held, result.Failed, result.Reason = done.Done, result.Held+done.Held, done.Failed, done.Cause
+		result.Done, result.Held, result.Failed, result.Reason = done.Done, result.Held+done.Held, result.Failed+done.Failed, cmp.Or(done.Cause, result.Reason)
 		return api.Reply(w, result)
 	}
 }

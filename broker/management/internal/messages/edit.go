@@ -77,7 +77,9 @@ func (s *Editor) requeueEdited(w http.ResponseWriter, r *http.Request, p api.Par
 		return err
 	}
 	m.Extensions = queue.Extensions(nil).WithDeathsSinceMove(0) // as after a move, cycle detection ignores the old x-death entries
-	return s.Client.withChannel(w, r, q.VHost, func(c *direct.Client) (any, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), time.Minute) // stopping when the client leaves would leave both messages
+	defer cancel()
+	return s.Client.withChannel(w, r.WithContext(ctx), q.VHost, func(c *direct.Client) (any, error) {
 		routed, err := c.Requeue(from.Queue, m)
 		if err == nil && !routed {
 			err = conflict("the source queue '%s' does not exist, so the original was kept; declare the queue, or move the message", from.Queue)
@@ -145,7 +147,7 @@ func (s *Editor) original(w http.ResponseWriter, r *http.Request, id queue.ID, e
 
 // remove deletes the original. A failure is part of the result, because an error would make the client send a second copy.
 func (s *Editor) remove(ctx context.Context, id queue.ID, number uint64) editedJSON {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second) // stopping when the client leaves would leave both messages
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	done, err := s.Browser.Store.Operate(ctx, id, leader.Operation{Numbers: []uint64{number}})
 	switch {
