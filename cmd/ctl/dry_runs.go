@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/cmd/control"
@@ -59,6 +60,9 @@ func printPreview(c *call, what string, sum operated) error {
 	}
 	if what != "delete" && sum.Done > 0 {
 		c.node.Unchecked("whether the queues accept the messages; a queue can be full or have no leader")
+	}
+	if len(sum.Destinations) > 0 && c.changed("original-address") {
+		text += fmt.Sprintf(" to %q", slices.Sorted(maps.Keys(sum.Destinations)))
 	}
 	if sum.Held > 0 {
 		text += fmt.Sprintf(" and skip %d unacknowledged", sum.Held)

@@ -42,7 +42,7 @@ const selectionHelp = "Use the options to select messages; a message must match 
 
 func (s *selection) flags(f *pflag.FlagSet) {
 	f.UintSliceVar(&s.numbers, "numbers", nil, "select messages by the numbers that list_messages shows, such as 7,9")
-	f.StringVar(&s.key, "routing-key", "", "select messages with this routing key, which may be empty")
+	f.StringVar(&s.key, "routing-key", "", "select messages with this routing key, which may be empty; a dead letter has the key with which it was dead-lettered")
 	f.StringVar(&s.header, "header", "", "select messages with this header, given as name or name=value")
 	f.StringVar(&s.text, "text", "", "select messages whose payload contains this text")
 	f.StringVar(&s.reason, "death-reason", "", "select messages that were last dead-lettered for this reason: rejected, expired, maxlen or delivery_limit")

@@ -92,6 +92,8 @@ func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool
 				warning += `; to free an ID when its message leaves, as RabbitMQ's plugin does, set "deduplication-scope" to "queued" in its policy`
 				if needed := setting.DeduplicationScope.Level; t.Level() < needed {
 					warning += fmt.Sprintf(", which needs cluster level %d", needed)
+				} else if t.Level() >= level.Seventh {
+					warning += `, or to "waiting" if running jobs publish their retries, as in Celery`
 				}
 			}
 		}
