@@ -60,7 +60,8 @@ try {
     const moved = fact("Leader").filter({ hasText: target });
     const seen = await page.waitForFunction((node) => {
       const value = (name) => [...document.querySelectorAll(".facts dt")].find((dt) => dt.textContent === name)?.nextElementSibling;
-      if (value("Moving")?.querySelector(".meter")) return { text: value("Moving").innerText, main: document.querySelector("main").innerText };
+      const copying = value("Moving")?.querySelector(".meter") && !/\s0 B of/.test(value("Moving").innerText); // the first status can precede the first bytes
+      if (copying) return { text: value("Moving").innerText, main: document.querySelector("main").innerText };
       return value("Leader").textContent === node && {};
     }, target);
     const { text, main } = await seen.jsonValue();
