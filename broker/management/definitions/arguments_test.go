@@ -96,7 +96,7 @@ func TestImportDescribesHowAQueueDeduplicates(t *testing.T) {
 		{level.Known, "", on, window},
 		{level.Known, rabbitMQ + `"product_name":"Warren",`, on, window},
 		{level.Known, rabbitMQ, on + `,"x-queue-type":"stream"`, window},
-		{level.Known, rabbitMQ, on, `set "deduplication-scope" to "queued" in its policy, or to "waiting"`},
+		{level.Known, rabbitMQ, on, `set "deduplication-scope" to "queued" in its policy, or to "waiting" if running jobs publish their retries, as in Celery`},
 		{level.Fifth, rabbitMQ, on, "in its policy, which needs cluster level 6"},
 		{level.Known, rabbitMQ, on + `,"x-deduplication-scope":"queued","x-deduplication-header":"job"`, "holds another one with the same job or message_id"},
 	} {
