@@ -60,7 +60,7 @@ function start(source, job) {
 function commandsFor(vhost, name, group, original) {
   const selected = [
     ...inVHost(vhost), ...option("--death-reason", group.reason), ...option("--death-queue", group.queue),
-    ...(group.header_group ? option("--header-group", group.header_group) : []), ...option("--through", group.last), name,
+    ...(group.header_group ? option("--header-group", group.header_group) : []), ...option("--through", group.last), name
   ];
   return {
     list: ctl("list_messages", ...selected), remove: ctl("delete_messages", ...selected),
