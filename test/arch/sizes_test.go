@@ -48,21 +48,21 @@ var methodsPerType = ceilings{60, map[string]int{
 }}
 
 var linesPerPackage = ceilings{6000, map[string]int{
-	"broker/core":                    11615,
+	"broker/core":                    11603,
 	"broker/leader":                  6968,
-	"broker/management":              10827,
-	"broker/protocol/amqp10":         6240,
-	"broker/protocol/mqtt":           8250,
+	"broker/management":              10792,
+	"broker/protocol/amqp10":         6234,
+	"broker/protocol/mqtt":           8214,
 	"broker/queue":                   18343,
-	"broker/topology":                7370,
+	"broker/topology":                7359,
 	"cluster/edge":                   8162,
 	"cluster/group":                  7230,
-	"cluster/internal/streamarchive": 6361,
-	"cluster/log":                    8416,
-	"cluster/meta":                   10911,
+	"cluster/internal/streamarchive": 6350,
+	"cluster/log":                    8413,
+	"cluster/meta":                   10787,
 	"cluster/peer":                   7387,
-	"cmd/config":                     7087,
-	"cmd/ctl":                        16105,
+	"cmd/config":                     6990,
+	"cmd/ctl":                        16019,
 }}
 
 func (c ceilings) check(t *testing.T, sizes map[string]int, unit, remedy string) {
