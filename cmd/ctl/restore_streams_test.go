@@ -53,8 +53,9 @@ func serveReadOnly(t *testing.T, store *memstore.Store) {
 func TestRestoreStreamsNeedsOnlyTheBucket(t *testing.T) {
 	store := new(memstore.Store)
 	serveReadOnly(t, store)
+	var cluster *nodetest.Cluster // the latest one
 	start := func() (streamProbe, realNode, string) {
-		cluster := nodetest.Start(t, nodetest.WithConfig(func(c *node.Config) { c.World.ObjectStore = store }))
+		cluster = nodetest.Start(t, nodetest.WithConfig(func(c *node.Config) { c.World.ObjectStore = store }))
 		n := realNode{dir: cluster.Nodes[0].DataDir}
 		return streamProbe{t, n, time.Now().Add(live.Patience)}, n, cluster.URL()
 	}
@@ -70,6 +71,7 @@ func TestRestoreStreamsNeedsOnlyTheBucket(t *testing.T) {
 	fillStream(t, url, "s")
 	p.await("the manifests", completeManifests, `^1$`)
 	p.lists("list_queues name message_bytes_local", `^s\t0$`)
+	must(t, cluster.Nodes[0].Stop()) // a running cluster could replace the manifest that the test changes
 	first := store.Keys()[slices.IndexFunc(store.Keys(), func(key string) bool { return strings.HasSuffix(key, ".stream") })]
 
 	p, target, _ := start()
