@@ -319,7 +319,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			numbers := []uint64{} // only those that were checked, because a message can arrive after its number was looked up
 			err = s.visit(r, &q, o, search, &result, func(m *leader.Browsed) {
 				switch {
-				case !m.Held && restricted && !s.hasDeath(m): // the leader may see an x-death that a list omits, and that nobody has checked
+				case !m.Held && restricted && !s.hasDeath(m): // a list can omit an x-death that the leader reads, so its destination is unchecked
 					result.Failed, result.Reason = result.Failed+1, neverDied
 				case !m.Held:
 					numbers = append(numbers, m.Number)
