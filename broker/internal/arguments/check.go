@@ -47,7 +47,7 @@ func CheckDeclaration(t *topology.Topology, q, existing *topology.Queue) error {
 	case t.Level() < level.Fourth:
 		return CheckJobs(t, q)
 	case existing != nil:
-		return cmp.Or(CheckQueue(q, existing.Arguments), checkScopeLevel(t, q, existing.Arguments))
+		return cmp.Or(CheckQueue(q, existing.Arguments), CheckScopeLevel(t, q, existing.Arguments))
 	}
 	return cmp.Or(CheckQueue(q, nil), CheckRetries(t, q), CheckJobs(t, q))
 }

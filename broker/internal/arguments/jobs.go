@@ -34,8 +34,8 @@ func CheckJobs(t *topology.Topology, declared *topology.Queue) error {
 	return nil
 }
 
-// checkScopeLevel refuses a redeclaration that changes the deduplication scope to one that the cluster's level lacks.
-func checkScopeLevel(t *topology.Topology, declared *topology.Queue, stored topology.Arguments) error {
+// CheckScopeLevel refuses a new or changed deduplication scope that the cluster's level lacks.
+func CheckScopeLevel(t *topology.Topology, declared *topology.Queue, stored topology.Arguments) error {
 	s := setting.DeduplicationScope
 	if v := declared.Arguments[s.Name()]; s.LevelOf(v) > s.LevelOf(stored[s.Name()]) {
 		return t.RequireLevel(s.LevelOf(v), "argument '"+s.Name()+"'")

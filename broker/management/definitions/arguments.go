@@ -22,9 +22,13 @@ func (i *importer) copiesBroker() bool {
 // markingVersions matches the releases whose exports have "unchecked_arguments": 0.6.0 and later.
 var markingVersions = regexp.MustCompile(`^v?(0\.([6-9]|\d\d)|[1-9]\d*\.\d)`)
 
+func (d definitionsFile) marksArguments() bool {
+	return d.String("product_name") == "Warren" && markingVersions.MatchString(d.String("product_version"))
+}
+
 // unchecked reports whether an entry may have arguments that a declaration would refuse, because a broker has stored them.
 func (d definitionsFile) unchecked(e entry) bool {
-	marks := d.String("product_name") == "Warren" && markingVersions.MatchString(d.String("product_version")) && d.Object["exact"] == nil
+	marks := d.marksArguments() && d.Object["exact"] == nil
 	return d.fromRestore || d.fromCtl || (d.Object["product_name"] != nil && !marks) || e.Object["unchecked_arguments"] == true
 }
 

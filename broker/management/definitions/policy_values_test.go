@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -49,5 +50,18 @@ func TestImportSetsInheritedRoutesAndOverridingLimitsFirst(t *testing.T) {
 		{"name":"route","pattern":"","definition":{"inherit":true,"dead-letter-exchange":"x"}}]}`))
 	if got := strings.Join(o.names, " "); err != nil || got != "b-key route a-limit ttl base" {
 		t.Errorf("the order is %q: %v", got, err)
+	}
+}
+
+// Below its level, the scope would leave the queue with a window, which drops retries.
+func TestImportRefusesTheScopeWaitingOfANewerClusterBelowLevel7(t *testing.T) {
+	const queues = `"queues":[{"name":"q","durable":true,"arguments":{"x-message-deduplication":true,"x-deduplication-scope":"waiting"}}]}`
+	for version, refused := range map[string]bool{"0.6.0": true, "0.5.0": false} {
+		s := &store{top: topology.New()}
+		s.top.SetLevel(level.Sixth)
+		_, err := Import(t.Context(), config(s, "/"), []byte(`{"product_name":"Warren","product_version":"`+version+`","exact":{},`+queues))
+		if (s.top.Queue("/", "q") == nil) != refused || (refused && (err == nil || !strings.Contains(err.Error(), "level 7"))) {
+			t.Errorf("an exact export of %s: %v", version, err)
+		}
 	}
 }

@@ -202,6 +202,8 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	}
 	if !i.file.unchecked(e) {
 		i.cfg.Topology.View(func(t *topology.Topology) { err = arguments.CheckDeclaration(t, &q, old) })
+	} else if old == nil && !i.file.fromRestore && i.file.marksArguments() { // the scope was in effect there, and a window would drop retries
+		i.cfg.Topology.View(func(t *topology.Topology) { err = arguments.CheckScopeLevel(t, &q, nil) })
 	}
 	switch {
 	case err != nil:
