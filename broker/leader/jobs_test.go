@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/budget"
 )
 
@@ -163,5 +165,32 @@ func TestFairQueueRefusesFilters(t *testing.T) {
 		g.configure(fairByRoutingKey)
 		g.do(subscription(2, filtered))
 		g.expect("both consumers", fmt.Sprintf("1:cancelled %[1]v 2:subscribed %[1]v", leader.ErrFilterWithGroups))
+	})
+}
+
+// The state machine applies the new scope and a job, and the engine delivers the job before it hears of either.
+func TestAJobThatIsDeliveredAsTheScopeChangesFreesItsID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, queue.Settings{})
+		apply := func(batch []byte) { r.log.Propose(batch, func(_ []queue.Result, err error) { must(t, err) }) }
+		at, o := r.connect("worker", subscription(1, consumer(0)))
+		job := plain("job")
+		var err error
+		job.Properties, err = wire.Properties{MessageID: "id"}.Append(nil)
+		must(t, err)
+		o.take()
+		engine := r.engine
+		r.engine = nil // so that the log does not notify it
+		apply(queue.EncodeCommands(queue.Level{Level: level.Seventh},
+			queue.Configure{Queue: q1, Settings: queue.Settings{VHost: "/", Name: "q1", UniqueJobs: true, WhileWaiting: true}}))
+		var b queue.Builder
+		b.Add([]queue.ID{q1}, &job)
+		apply(b.Seal(queue.Session{Incarnation: 99, Epoch: 1}, 1))
+		synctest.Wait()
+		r.engine = engine
+		request(t, at, leader.Credit{Sub: 1, Messages: 1})
+		want(t, "the delivery", o.take(), "1:job")
+		r.send(job)
+		r.wantMessages(2)
 	})
 }
