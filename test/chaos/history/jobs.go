@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -22,6 +23,10 @@ const (
 	// JobAudit records the broker's Counts for Queue after the final drain.
 	JobAudit Type = "job-audit"
 )
+
+// RetrySeparator joins the ID of a running job and a unique name, which gives the Client of a retry. A retry is published with the ID of
+// its job, to a queue with the scope waiting.
+const RetrySeparator = "~"
 
 const never = time.Duration(math.MaxInt64)
 
@@ -121,11 +126,23 @@ func checkJobs(events []Event) (found []Violation) {
 // checkDrops requires a reason for each confirmed job that was never delivered: another job may have held its ID during the publish.
 func (q *jobQueue) checkDrops() (found []Violation) {
 	for _, j := range q.jobs {
-		if j.confirmed != never && !j.wasStored() && !slices.ContainsFunc(q.byID[j.Client], func(holder *job) bool { return q.mayBlock(holder, j) }) {
+		if j.confirmed != never && !j.wasStored() && !q.retriesRequeued(j) && !slices.ContainsFunc(q.byID[j.Client], func(holder *job) bool { return q.mayBlock(holder, j) }) {
 			found = append(found, violation(Lost, j.Event, "%s confirmed %s and never delivered it, although its ID was free", q.Queue, j))
 		}
 	}
 	return found
+}
+
+// retriesRequeued reports whether j is the retry of a job that was delivered again. That job or its other retry may have been waiting.
+func (q *jobQueue) retriesRequeued(j *job) bool {
+	id, _, isRetry := strings.Cut(j.Client, RetrySeparator)
+	deliveries := 0
+	for _, e := range q.deliveries {
+		if isRetry && q.bySeq[e.Seq].Client == id {
+			deliveries++
+		}
+	}
+	return deliveries > 1
 }
 
 // mayBlock reports whether holder may have been in the queue when j arrived.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -76,8 +77,9 @@ func (c *jobClient) publish(id, key string, afterAck int64) error {
 		Type: history.JobPublish, Queue: c.q.name, Client: id, Key: key, Seq: int(c.numbers.Add(1)), Attempt: afterAck, Node: c.node,
 		Since: c.c.rec.Now(), Outcome: history.Unknown,
 	}
+	original, _, _ := strings.Cut(id, history.RetrySeparator)
 	err := c.s.do(func(ch *amqp.Channel) error {
-		m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body(id, e.Seq), MessageId: id, Headers: amqp.Table{groupHeader: key}}
+		m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body(id, e.Seq), MessageId: original, Headers: amqp.Table{groupHeader: key}}
 		confirm, err := ch.PublishWithDeferredConfirm("", c.q.name, false, false, m)
 		if err == nil && !confirm.Wait() {
 			return errors.New("a job was not confirmed")
@@ -142,6 +144,11 @@ func (c *jobClient) handle(ctx context.Context, d amqp.Delivery) error {
 	}
 	if oneIn(c.rng, 10) {
 		return d.Reject(true)
+	}
+	if c.q.waiting && !strings.Contains(delivery.Client, history.RetrySeparator) && oneIn(c.rng, 3) {
+		if err := c.publish(delivery.Client+history.RetrySeparator+c.newID(), "busy", 0); err != nil {
+			return err
+		}
 	}
 	ack, err := c.ack(d, delivery)
 	if err != nil || !c.q.unique || oneIn(c.rng, 8) {

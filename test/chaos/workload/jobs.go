@@ -38,6 +38,7 @@ type jobQueue struct {
 	name    string
 	limit   int
 	unique  bool
+	waiting bool          // the queue has the scope waiting
 	work    time.Duration // the longest time that a worker holds a job
 	backlog atomic.Int64  // confirms minus acknowledgements
 }
@@ -46,7 +47,8 @@ type jobQueue struct {
 // calls Audit after recovery.
 //
 // One queue has all three features. Its workers acknowledge a job and publish its ID again, while a publisher sends the same few IDs.
-// The other queue has a backlog under one key, and occasional jobs with a key of their own.
+// The other queue has a backlog under one key, and occasional jobs with a key of their own. In half of the rounds, it has the scope
+// waiting, and its workers retry jobs by publishing their IDs before they acknowledge them.
 type JobRound struct {
 	// Backup is a random one of the backups of JobsVHost that were taken under load, or nil. Read it after Audit.
 	Backup []byte
@@ -71,7 +73,7 @@ func (c *Clients) StartJobRound(ctx context.Context) (*JobRound, error) {
 	r := &JobRound{
 		c:      c,
 		unique: jobQueue{name: UniqueJobsQueue, limit: 2, unique: true, work: 600 * time.Millisecond},
-		fair:   jobQueue{name: "fair-jobs", limit: 1, work: 250 * time.Millisecond},
+		fair:   jobQueue{name: "fair-jobs", limit: 1, work: 250 * time.Millisecond, waiting: oneIn(c.random("job scope"), 2)},
 	}
 	if err := c.retry(ctx, func() error { return r.create(ctx) }); err != nil {
 		return nil, fmt.Errorf("create the job queues: %w", err)
@@ -102,6 +104,8 @@ func (r *JobRound) create(ctx context.Context) error {
 		args := amqp.Table{"x-max-unacked": q.limit, "x-fair-key": "header:" + groupHeader}
 		if q.unique {
 			args["x-message-deduplication"], args["x-deduplication-scope"] = true, "queued"
+		} else if q.waiting {
+			args["x-message-deduplication"], args["x-deduplication-scope"] = true, "waiting"
 		}
 		err = errors.Join(err, r.c.requestVHost(ctx, r.anyNode(rng), JobsVHost, func(ch *amqp.Channel) error {
 			_, err := ch.QueueDeclare(q.name, true, false, false, false, args)
