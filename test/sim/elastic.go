@@ -175,7 +175,7 @@ func notConverged(s *control.Status, running []*control.Status, groupsPerNode in
 	}
 	load := make(map[string]int)
 	for _, g := range s.Groups {
-		if !slices.Equal(slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target))) || len(g.Target) != 3 {
+		if !slices.Equal(slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target))) || (len(g.Target) != 3 && g.Size != 1) {
 			return fmt.Sprintf("group %d on %v, to be on %v", g.ID, g.Replicas, g.Target)
 		}
 		for _, id := range g.Target {
