@@ -20,7 +20,7 @@ func (r *reconciler) trimWindows(ctx context.Context) error {
 	var ids, limit, applied uint64
 	r.log.Locked(func(s *queue.State) {
 		if !s.FreezeState().Frozen {
-			ids, limit, applied = s.Totals().DeduplicationIDs, queue.WindowLimit(s), s.Level()
+			ids, limit, applied = s.Totals().HeldIDs, queue.WindowLimit(s), s.Level()
 		}
 	})
 	if ids == 0 && limit == 0 {
@@ -58,7 +58,7 @@ func (r *reconciler) expiredWindows() (trims []queue.Command) {
 			}
 			if ids < trimAtOnce && (q.NeedsTrim(now) || (limit > 0 && queue.WindowIDs(q) > limit)) {
 				trims = append(trims, queue.TrimWindows{Queue: q.ID()})
-				ids += min(q.DeduplicationIDs(), queue.TrimLimit)
+				ids += min(queue.WindowIDs(q), queue.TrimLimit)
 			}
 		})
 	})

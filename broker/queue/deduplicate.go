@@ -52,8 +52,8 @@ func (q *Queue) expireDeduplication(m moment) {
 	}
 	if q.windows != nil {
 		q.windows.trim(m.at)
-		q.windows.shorten(m.windowLimit)
 	}
+	shortenToLimit(q, m.windowLimit)
 }
 
 // isDuplicate reports whether message i of a section is a duplicate. A duplicate is confirmed but not stored. Call isDuplicate once for

@@ -284,6 +284,7 @@ func expectedTotals(s *State) (t Totals) {
 		t.Messages += q.Messages()
 		t.Bytes += q.Bytes()
 		t.DeduplicationIDs += q.DeduplicationIDs()
+		t.HeldIDs += HeldIDs(q)
 		t.Scheduled += q.Scheduled()
 		t.ScheduledBytes += q.ScheduledBytes()
 		t.DeadLetters += q.PendingDeadLetters()

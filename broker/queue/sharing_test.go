@@ -70,4 +70,29 @@ func TestTheFullTablesOfAStreamDoNotAffectAnother(t *testing.T) {
 	if a := g.do(StoreOffsets{1, offsets}, StoreOffsets{2, offsets[:1]}); len(a[0].Refused) != 1 || a[1].Count != 1 {
 		t.Errorf("the full stream has refused %d offsets, and the other one has stored %d", len(a[0].Refused), a[1].Count)
 	}
+	if bytes := g.state.Totals().HeldIDs * IDBytes; bytes < 150*(MaxStreamPublishers+MaxStoredOffsets) {
+		t.Errorf("the tables count as %d bytes", bytes)
+	}
+}
+
+func TestAFullRetainedStoreKeepsTheTopicsOfAnotherVirtualHost(t *testing.T) {
+	const topics, size = 100, 10
+	l, batches := &retainedLog{State: NewState(), t: t}, uint64(0)
+	put := func(vhost, topic string) RetainedStatus {
+		batches++
+		return l.change(ChangeRetained{
+			Sender: RetainedSender{Node: "a", Number: batches}, MaxMessages: topics, MaxBytes: topics * size,
+			Changes: []RetainedChange{{Action: RetainedPut, VHost: vhost, Topic: topic, Size: size}},
+		}).Retained[0]
+	}
+	put("1", "state")
+	for i := range 2 * topics {
+		if got := put("0", fmt.Sprint(i)); (got == RetainedDone) != (i < topics-1) {
+			t.Fatalf("topic %d of the large virtual host: status %d", i, got)
+		}
+		if got := put("1", "state"); got != RetainedDone {
+			t.Fatalf("after %d topics of another virtual host, an update has the status %d", i, got)
+		}
+	}
+	l.check()
 }

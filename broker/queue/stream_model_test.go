@@ -334,7 +334,7 @@ func (m *streamModel) check(state *State) {
 	pending, _ := q.PendingSegment()
 	same("pending segment", []uint64{pending.Number, pending.First, pending.Last}, []uint64{m.pending.Number, m.pending.First, m.pending.Last})
 	same("pending segments", len(state.PendingSegments()), min(pending.Number, 1))
-	same("totals", state.Totals(), Totals{Messages: uint64(len(m.messages)), Bytes: total})
+	same("totals", state.Totals(), Totals{Messages: uint64(len(m.messages)), Bytes: total, HeldIDs: HeldIDs(q)})
 	same("usage of the virtual host", state.Usage().VHosts["/"], total)
 	same("usage of owners", state.Usage().Owners, owned)
 	ledger := q.Ledger()

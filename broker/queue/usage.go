@@ -209,6 +209,7 @@ type Totals struct {
 	Scheduled, ScheduledBytes uint64 // not part of Messages and Bytes
 
 	DeduplicationIDs uint64 // message IDs in all deduplication windows
+	HeldIDs          uint64 // sum of HeldIDs
 }
 
 func (t *Totals) add(q *Queue) {
@@ -218,6 +219,7 @@ func (t *Totals) add(q *Queue) {
 	t.Messages += q.Messages()
 	t.Bytes += q.Bytes()
 	t.DeduplicationIDs += q.DeduplicationIDs()
+	t.HeldIDs += HeldIDs(q)
 	t.Scheduled += q.Scheduled()
 	t.ScheduledBytes += q.ScheduledBytes()
 	t.DeadLetters += q.dead.messages
@@ -233,6 +235,7 @@ func (t *Totals) remove(q *Queue) {
 	t.Messages -= q.Messages()
 	t.Bytes -= q.Bytes()
 	t.DeduplicationIDs -= q.DeduplicationIDs()
+	t.HeldIDs -= HeldIDs(q)
 	t.Scheduled -= q.Scheduled()
 	t.ScheduledBytes -= q.ScheduledBytes()
 	t.DeadLetters -= q.dead.messages

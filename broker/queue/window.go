@@ -353,14 +353,15 @@ func (TrimWindows) Level() uint64 { return level.Third }
 func (s *State) trimWindows(m moment, c TrimWindows) Result {
 	s.level = max(s.level, c.Level())
 	return s.on(c.Queue, func(q *Queue) uint64 {
-		before := q.DeduplicationIDs()
+		before := WindowIDs(q)
 		if c.Exchange != 0 {
 			q.windows.configure(c.Exchange, Deduplication{})
+			return before - WindowIDs(q)
 		} else if q.windows != nil {
 			q.windows.trim(m.at)
-			q.windows.shorten(m.windowLimit)
 		}
-		return before - q.DeduplicationIDs()
+		shortenToLimit(q, m.windowLimit)
+		return before - WindowIDs(q)
 	})
 }
 

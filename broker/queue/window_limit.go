@@ -13,8 +13,8 @@ const IDBytes = 75
 // hasWindowLimit is set in a snapshot's level if the limit of LimitWindows follows, as a uv.
 const hasWindowLimit = 1 << 35
 
-// LimitWindows limits the IDs in the deduplication windows of each queue of a group. A leader proposes it when memory is short, so that
-// the replicas need not agree on their memory. A queue above the limit forgets its oldest IDs with each publish or TrimWindows.
+// LimitWindows limits the WindowIDs of each queue of a group. A leader proposes it when memory is short, so that the replicas need not
+// agree on their memory. A queue above the limit forgets its oldest IDs and producers with each publish or TrimWindows.
 type LimitWindows struct {
 	IDs uint64 // 0 removes the limit
 }
@@ -27,8 +27,43 @@ func (LimitWindows) Level() uint64 { return level.Seventh }
 // WindowLimit returns the limit of the latest LimitWindows.
 func WindowLimit(s *State) uint64 { return s.windowLimit }
 
-// WindowIDs returns the number of IDs in a queue's deduplication windows.
-func WindowIDs(q *Queue) uint64 { return q.DeduplicationIDs() - q.jobs.Len() }
+// WindowIDs returns the number of IDs in a queue's deduplication windows, plus as many as take the memory of its producers.
+func WindowIDs(q *Queue) uint64 { return q.DeduplicationIDs() - q.jobs.Len() + q.producers.ids() }
+
+// HeldIDs is WindowIDs plus the state that cannot be forgotten early: the IDs of unique jobs, and a stream's publishers and offsets.
+func HeldIDs(q *Queue) uint64 {
+	ids := q.DeduplicationIDs() + q.producers.ids()
+	if q.stream != nil {
+		ids += 3 * uint64(len(q.stream.offsets)+q.stream.publishers.Len())
+	}
+	return ids
+}
+
+// ids returns the number of IDs that take about as much memory as the table, which may be nil.
+func (t *producers) ids() uint64 {
+	if t == nil {
+		return 0
+	}
+	return producerIDs(len(t.byID), t.numbers)
+}
+
+func producerIDs(producers, numbers int) uint64 { return uint64(2*producers + numbers/8) }
+
+// shortenToLimit applies the limit of LimitWindows. The windows and the producers may each keep at least half of it.
+func shortenToLimit(q *Queue, limit uint64) {
+	if limit == 0 {
+		return
+	}
+	if t := q.producers; t != nil {
+		keep := limit - min(WindowIDs(q)-t.ids(), limit/2)
+		for n := 0; n < 2*TrimLimit && producerIDs(len(t.byID)-1, t.numbers-len(t.order.Front().Value.(*producer).numbers)) >= keep; n++ {
+			t.removeOldest()
+		}
+	}
+	if q.windows != nil {
+		q.windows.shorten(limit - min(q.producers.ids(), limit/2))
+	}
+}
 
 // idShare returns the number of IDs that a queue may hold although its group has reached MaxDeduplicationIDs.
 func idShare(s *State) uint64 {
@@ -45,7 +80,7 @@ func (m moment) mustEvict(ids uint64) bool {
 
 // shorten cuts the longest window toward an even share, if the windows exceed the limit together. Its bound lets it keep up with full batches.
 func (ws *windows) shorten(limit uint64) {
-	if limit == 0 || ws.ids <= limit {
+	if ws.ids <= limit {
 		return
 	}
 	w := slices.MaxFunc(ws.list, func(a, b *window) int { return cmp.Compare(a.len(), b.len()) })

@@ -83,3 +83,57 @@ func TestManySmallWindowsShareTheLimitOfTheirQueue(t *testing.T) {
 		}
 	}
 }
+
+func stampsOf(producers int) (stamps []*Stamp) {
+	for i := range producers {
+		stamps = append(stamps, stampOf(uint64(i), 1, 0))
+	}
+	return stamps
+}
+
+func TestTheLargestProducerTableGivesWay(t *testing.T) {
+	const limit, few, many = 1000, 400, 5 * TrimLimit
+	s := newStamper(t)
+	s.publish(one, stampsOf(few)...)
+	s.publish([]ID{2}, stampsOf(many)...)
+	if held := s.state.Totals().HeldIDs; held < 2*(few+many) {
+		t.Errorf("%d producers count as %d IDs", few+many, held)
+	}
+	s.apply(LimitWindows{limit})
+	for range 3 {
+		s.apply(TrimWindows{Queue: 1}, TrimWindows{Queue: 2})
+	}
+	if ids := WindowIDs(s.state.Queue(2)); ids < limit || ids > limit+3 || s.state.Totals() != expectedTotals(s.state) {
+		t.Errorf("the large table counts as %d IDs, and the totals are %+v", ids, s.state.Totals())
+	}
+	if a := s.publish(one, stampsOf(few)...); a.Count != few {
+		t.Errorf("the small table recognizes %d of %d resends", a.Count, few)
+	}
+	if a := s.publish([]ID{2}, stampsOf(many)[many-few:]...); a.Count != few {
+		t.Errorf("the large table recognizes %d of its newest %d resends", a.Count, few)
+	}
+}
+
+func TestWindowsAndProducersShareTheLimitOfTheirQueue(t *testing.T) {
+	const limit = 1000
+	p := newIDPublisher(t, windowOf(time.Hour, 10_000))
+	messages := numbered(0, 2*limit)
+	for i, stamp := range stampsOf(len(messages)) {
+		messages[i].Stamp = stamp
+	}
+	p.send(messages...)
+	p.apply(LimitWindows{limit}, TrimWindows{Queue: 1})
+	p.apply(TrimWindows{Queue: 1})
+	if q := p.state.Queue(1); q.DeduplicationIDs() != limit/2 || q.producers.ids() < limit/2 || q.producers.ids() > limit/2+3 {
+		t.Errorf("the window has %d IDs, and the producers count as %d", q.DeduplicationIDs(), q.producers.ids())
+	}
+}
+
+// A producer that is publishing must keep its numbers, however low the limit is.
+func TestALimitKeepsTheLatestProducer(t *testing.T) {
+	s := newStamper(t, LimitWindows{1})
+	for n := range uint64(100) {
+		s.expect(false, stampOf(1, n+1, 0))
+	}
+	s.expect(true, stampOf(1, 1, 0))
+}

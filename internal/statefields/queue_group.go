@@ -30,7 +30,7 @@ var queueGroup = declarations{
 	},
 	"queue.progress":        {stored("epoch seq refused voided")},
 	"queue.refusal":         {stored("seq ordinals sealed")},
-	"queue.Totals":          {derived("Messages Bytes DeadLetters Unfinished Scheduled ScheduledBytes DeduplicationIDs")},
+	"queue.Totals":          {derived("Messages Bytes DeadLetters Unfinished Scheduled ScheduledBytes DeduplicationIDs HeldIDs")},
 	"queue.accounting":      {derived("enabled"), local("observer term settings removals")},
 	"queue.presettledRange": {stored("Range term")},
 	"queue.FreezeState":     {stored("Epoch Frozen Damaged History")},

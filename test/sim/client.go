@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type events struct {
 
 // Client is an AMQP connection with one channel. Any AMQP exception closes the Client.
 type Client struct {
+	vhost   string // empty for the default one
 	nc      net.Conn
 	server  *process // the process at the other end
 	events  events
@@ -56,7 +58,7 @@ func (c *Cluster) Dial(host string, m *Machine, ev events) (*Client, error) {
 		nc.Close()
 		return nil, errEnded
 	}
-	cl := &Client{writing: make(chan struct{}, 1), nc: nc, server: server, events: ev, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
+	cl := &Client{writing: make(chan struct{}, 1), nc: nc, server: server, vhost: c.vhosts[host], events: ev, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
 	if err := cl.open(); err != nil {
 		cl.fail(err)
 		return nil, err
@@ -67,7 +69,7 @@ func (c *Cluster) Dial(host string, m *Machine, ev events) (*Client, error) {
 
 func (cl *Client) open() error {
 	frames := wire.NewReader(deadlineReader{cl.nc}, frameMax)
-	login := amqpclient.Login{User: "guest", Password: "guest", VHost: "/", Heartbeat: heartbeat, FrameMax: frameMax, ChannelMax: 10}
+	login := amqpclient.Login{User: "guest", Password: "guest", VHost: cmp.Or(cl.vhost, "/"), Heartbeat: heartbeat, FrameMax: frameMax, ChannelMax: 10}
 	if _, _, err := login.Handshake(cl.nc, frames); err != nil {
 		return err
 	}

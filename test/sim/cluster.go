@@ -46,6 +46,8 @@ type Cluster struct {
 	Machines []*Machine // the initial members, which clients connect to
 	spares   []*Machine // machines that were added later
 
+	vhosts map[string]string // by client host, for the hosts that do not use the default virtual host
+
 	tb      testing.TB
 	rng     *rand.Rand
 	network *memconn.Network

@@ -168,7 +168,8 @@ func (q *Queue) unfinishedCopy() Finding {
 
 func (q *Queue) shortenedWindow() Finding {
 	return q.finding("deduplication_shortened", "forgets deduplication IDs early, so it may accept duplicates",
-		"Lower x-cache-size or x-cache-ttl for the queues with this finding and for their exchanges, or give the nodes more memory.",
+		"Lower x-cache-size or x-cache-ttl for the queues with this finding and for their exchanges, or give the nodes more memory. "+
+			"Each MQTT client that publishes to a queue counts as about 2 IDs.",
 		fmt.Sprintf("It is limited to %d IDs, because the IDs exceeded the limit of its queue group, or their memory limit on a node that "+
 			"holds the queue. Such a node logs a warning. The queues with this finding hold the most IDs.", q.WindowLimit))
 }

@@ -27,10 +27,10 @@ type IDs struct {
 	Logger *slog.Logger
 }
 
-// Measure estimates the memory of the IDs of windows and unique jobs. It also announces the limit that this node needs.
+// Measure estimates the memory of the queues' queue.HeldIDs. It also announces the limit that this node needs.
 func (d IDs) Measure() (bytes int64) {
 	var ids uint64
-	d.Each(func(_ uint64, s *queue.State) { ids += s.Totals().DeduplicationIDs })
+	d.Each(func(_ uint64, s *queue.State) { ids += s.Totals().HeldIDs })
 	var node windows
 	allowed := nodeAllowance(d.Budget.Status().Limit)
 	if !ample(ids, allowed) { // the totals are cheaper to read than the queues
@@ -68,17 +68,17 @@ func lowerLimit(a, b uint64) uint64 { return cmp.Or(min(a, b), a, b) }
 // windows lists the sizes of queues' deduplication windows.
 type windows struct {
 	sizes        []uint64
-	total, other uint64 // the sum of sizes, and the IDs of unique jobs
+	total, other uint64 // the sum of sizes, and the IDs that cannot give way
 }
 
 // add adds the queues of a group.
 func (w *windows) add(s *queue.State) {
-	if s.Totals().DeduplicationIDs == 0 {
+	if s.Totals().HeldIDs == 0 {
 		return
 	}
 	s.Each(func(q *queue.Queue) {
 		ids := queue.WindowIDs(q)
-		if w.other += q.DeduplicationIDs() - ids; ids > 0 {
+		if w.other += queue.HeldIDs(q) - ids; ids > 0 {
 			w.sizes, w.total = append(w.sizes, ids), w.total+ids
 		}
 	})
