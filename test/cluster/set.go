@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 )
 
 // Set is a group of nodes whose data directories share a parent directory.
@@ -15,6 +16,8 @@ type Set struct {
 
 	after []func() error // cleanup to run after the nodes stop
 	keep  bool           // do not remove the directory
+
+	timedOut atomic.Pointer[error] // the latest wait for the cluster that has timed out
 }
 
 // runSet creates a Set in a new temporary directory and passes it to start(). If start() fails, runSet closes the Set.

@@ -34,6 +34,9 @@ func (s *Set) CloseAfter(t testing.TB) {
 			for _, n := range s.Nodes {
 				t.Logf("the log of %s ends with:\n%s", n.Name, n.Log.Tail(40))
 			}
+			if err := s.timedOut.Load(); err != nil {
+				t.Log(*err) // again, because a summary may show only the last lines
+			}
 		}
 		if err := s.Close(); err != nil {
 			t.Error(err)

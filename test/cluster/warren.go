@@ -247,7 +247,9 @@ func (w *Warren) await(ctx context.Context, ask func(*Node, context.Context) (St
 		select {
 		case <-time.After(min(max(time.Since(began)/20, pollEvery), 10*pollEvery)):
 		case <-ctx.Done():
-			return fmt.Errorf("the cluster is not as awaited: %s: %w", why, ctx.Err())
+			err := fmt.Errorf("the cluster is not as awaited: %s: %w", why, ctx.Err())
+			w.timedOut.Store(&err)
+			return err
 		}
 	}
 }

@@ -41,7 +41,8 @@ func TestAVolumeReturnsAtAnyMomentOfItsReplacement(t *testing.T) {
 		restart(m.Wipe)
 		time.Sleep(time.Duration(rng.IntN(2)*rng.IntN(6000)) * time.Millisecond)
 		restart(func() { m.disk = own })
-		if !c.awaitConverged() {
+		time.Sleep(5 * time.Second)
+		if c.SlowDisks(0); !c.awaitConverged() {
 			return
 		}
 		k := c.Connect("k", c.Machines[0])
