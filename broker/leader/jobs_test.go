@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/budget"
@@ -181,7 +180,7 @@ func TestAJobThatIsDeliveredAsTheScopeChangesFreesItsID(t *testing.T) {
 		o.take()
 		engine := r.engine
 		r.engine = nil // so that the log does not notify it
-		apply(queue.EncodeCommands(queue.Level{Level: level.Seventh},
+		apply(queue.EncodeCommands(queue.Level{Level: queue.StartJobs{}.Level()},
 			queue.Configure{Queue: q1, Settings: queue.Settings{VHost: "/", Name: "q1", UniqueJobs: true, WhileWaiting: true}}))
 		var b queue.Builder
 		b.Add([]queue.ID{q1}, &job)
