@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -21,7 +22,11 @@ func TestDeadLetteringPreservesExtensions(t *testing.T) {
 		dead, p, to := expired, &fakePublisher{}, []queue.ID{2}
 		dead.To, dead.Message.Extensions = c.to, queue.Extensions(nil).Append(queue.ExtensionMQTT, []byte("a/b"))
 		routed(t, &fakeRoutes{queues: to, after: to, byDefault: to}, p, c.settings, dead, 0, nil)
-		if len(p.got) != 1 || !bytes.Equal(p.got[0].m.Extensions, dead.Message.Extensions) {
+		want := dead.Message
+		if c.to != nil && c.to.Queue != "" {
+			xdeath.MarkMovedTo(&want, c.to.Queue)
+		}
+		if len(p.got) != 1 || !bytes.Equal(p.got[0].m.Extensions, want.Extensions) {
 			t.Errorf("%s: published %+v", name, p.got)
 		}
 	}

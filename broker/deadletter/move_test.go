@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -103,6 +104,20 @@ func TestAReplayRestoresTheAddressOnRequest(t *testing.T) {
 			}
 		case len(p.got) != 1 || !slices.Equal(routes.keys, []string{"q1"}) || p.got[0].m.Exchange+" "+p.got[0].m.RoutingKey != c.want:
 			t.Errorf("%s: published %+v by %q, result %v", name, p.got, routes.keys, heard)
+		case !xdeath.WasMovedTo(&p.got[0].m, "q1"):
+			t.Errorf("%s: the message lacks the mark that keeps an MQTT session from discarding it", name)
 		}
+	}
+}
+
+func TestAMoveMarksAMessageOnlyIfItBypassesRouting(t *testing.T) {
+	if m := movedAt(t, level.Seventh, expired.Message); !xdeath.WasMovedTo(&m, "q2") {
+		t.Errorf("a move to a queue: the extensions are %q", m.Extensions)
+	}
+	p := &fakePublisher{}
+	routed(t, &fakeRoutes{byDefault: []queue.ID{2}, queues: []queue.ID{2}}, p, letters, leader.Dead{Message: expired.Message, To: &leader.Destination{Exchange: "dlx"}}, 0,
+		func(cfg *Config) { cfg.Level = func() uint64 { return level.Seventh } })
+	if len(p.got) != 1 || xdeath.WasMovedTo(&p.got[0].m, "q2") {
+		t.Errorf("a move to an exchange: published %+v", p.got)
 	}
 }

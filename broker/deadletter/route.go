@@ -168,6 +168,9 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 		next = duplicate.Mark(next)
 	}
 	if to.Queue != "" {
+		if r.cfg.Level == nil || r.cfg.Level() >= level.Seventh {
+			xdeath.MarkMovedTo(&next, to.Queue)
+		}
 		return &next, r.cfg.Routes.Route(j.settings.VHost, "", to.Queue, nil, new(message.View)).Queues, nil, 0, nil
 	}
 	if to == (leader.Destination{}) {

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/dryrun"
 )
@@ -251,15 +251,11 @@ func TestARestrictedReplayPassesOnNoMessageWithoutAVisibleDeath(t *testing.T) {
 	}
 }
 
-func TestTheDryRunOfAReplayWarnsThatAnMQTTSessionNeedsItsSubscription(t *testing.T) {
-	w := newWorld(t)
-	w.keep(0)
-	w.store(0, migrated(t, rejectedBy("mqtt-subscription-aqos1")))
-	w.top.SetLevel(level.Seventh)
-	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "mqtt-subscription-aqos1", Durable: true}}); err != nil {
-		t.Fatal(err)
+func TestAnEditedCopyIsMarkedLikeAReplay(t *testing.T) {
+	w, _, published := forEditing(t, 0, deadLetter(t, "full", queue.Rejected, wire.Properties{}))
+	if code, body := w.do(editOf("1", "")); code != 200 || !xdeath.WasMovedTo(&(*published)[0], "full") {
+		t.Errorf("%d %s, copies %+v", code, body, *published)
 	}
-	w.steps([]step{{requeueOfQ + `{"numbers":[1],"original_address":true,"dry_run":true}`, 200, `"warning":"An MQTT session discards`}})
 }
 
 func TestAnEditFinishesIfItsClientLeavesWhileTheCopyIsStored(t *testing.T) {

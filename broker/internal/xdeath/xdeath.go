@@ -1,5 +1,5 @@
 // Package xdeath reads a message's latest dead-lettering from its x-death header. The management API and the dead-letter router share it,
-// so that a replay goes to the destination that the API has shown and checked.
+// so that a replay goes to the destination that the API has shown and checked. It also marks a message with that destination.
 package xdeath
 
 import (
@@ -48,6 +48,20 @@ func Latest(m *queue.Message) (d Death, died bool) {
 		d.RoutingKey = full
 	}
 	return d, true
+}
+
+// extensionMovedTo holds the name of the queue to which an operator last sent a message. The other tags are in package queue.
+const extensionMovedTo queue.ExtensionTag = 100
+
+// MarkMovedTo records that an operator replays or moves m to a queue, without routing.
+func MarkMovedTo(m *queue.Message, name string) {
+	m.Extensions = m.Extensions.Without(extensionMovedTo).Append(extensionMovedTo, []byte(name))
+}
+
+// WasMovedTo reports whether m has that mark for a queue. If so, its address says nothing about which consumers should get it.
+func WasMovedTo(m *queue.Message, name string) bool {
+	value, ok := m.Extensions.Get(extensionMovedTo)
+	return ok && string(value) == name
 }
 
 func first(array any) any {

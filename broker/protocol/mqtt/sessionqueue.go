@@ -214,10 +214,10 @@ func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) g
 		}
 	}
 	g := q.box.subs.match(m, c.key.ClientID)
-	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // deliver despite no subscription: it was published directly to the queue or routed by an operator's binding
+	if !g.matched && (d.Message.Exchange != c.server.cfg.Exchange || q.wasMoved(d)) { // deliver despite no subscription: it was published directly to the queue or routed by an operator's binding
 		return grant{matched: true, qos: min(m.QoS, 1)}
 	}
-	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // skip a routed message that matches only feed (QoS 0) subscriptions, since the feed delivers its own copy
+	g.matched = g.queued || (g.matched && (d.Message.Exchange == "" || q.wasMoved(d))) // skip a routed message that matches only feed (QoS 0) subscriptions, since the feed delivers its own copy
 	return g
 }
 

@@ -117,7 +117,7 @@ func (c *conn) leaveShare(ctx context.Context, s *subscription) error {
 
 // sharedGrant decides whether to send a message from a shared subscription's queue to the client, and with which options.
 func (s *source) sharedGrant(d *leader.Delivery, m *convert.Message) (g grant) {
-	if topicfilter.Match(s.share.filter, m.Topic) || d.Message.Exchange != s.decoder.Exchange {
+	if topicfilter.Match(s.share.filter, m.Topic) || d.Message.Exchange != s.decoder.Exchange || s.wasMoved(d) {
 		g.add(s.share, m, false)
 	}
 	return g

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
@@ -235,9 +236,9 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
-	case !g.matched, isSys(m.Topic): // a queued $SYS message comes from another protocol, or from an earlier release
+	case !g.matched, isSys(m.Topic) && !s.wasMoved(d): // a queued $SYS message comes from another protocol, or from an earlier release
 		s.discard(d, leader.Skip)
-	case !dup && b.expired(m.ExpiresAt), !b.conn.out.fits(&it):
+	case isSys(m.Topic), !dup && b.expired(m.ExpiresAt), !b.conn.out.fits(&it):
 		s.discard(d, leader.Reject)
 	case g.qos == 0:
 		s.write(d, &it)
@@ -259,6 +260,11 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 		b.addFlight(it.id, f)
 		s.write(d, &it)
 	}
+}
+
+// wasMoved reports whether an operator has replayed or moved d to this queue. It must not be skipped, because it may be the last copy.
+func (s *source) wasMoved(d *leader.Delivery) bool {
+	return xdeath.WasMovedTo(&d.Message, s.subscriber.Queue.Name)
 }
 
 func (s *source) write(d *leader.Delivery, it *item) {

@@ -76,7 +76,8 @@ func (s *Editor) requeueEdited(w http.ResponseWriter, r *http.Request, p api.Par
 	if err := cmp.Or(e.apply(m), r.Context().Err()); err != nil {
 		return err
 	}
-	m.Extensions = queue.Extensions(nil).WithDeathsSinceMove(0)                         // as after a move, cycle detection ignores the old x-death entries
+	m.Extensions = queue.Extensions(nil).WithDeathsSinceMove(0) // as after a move, cycle detection ignores the old x-death entries
+	xdeath.MarkMovedTo(m, from.Queue)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), time.Minute) // stopping when the client leaves would leave both messages
 	defer cancel()
 	return s.Client.withChannel(w, r.WithContext(ctx), q.VHost, func(c *direct.Client) (any, error) {

@@ -61,9 +61,6 @@ func (s *Browser) obstacle(vhost string, to *leader.Destination, m *leader.Brows
 	s.Defs.View(func(t *topology.Topology) {
 		if q := t.LiveQueue(vhost, target); q != nil {
 			warning = limitWarning(target, new(t.Settings(q)))
-			if to.OriginalAddress && strings.HasPrefix(target, "mqtt-subscription-") {
-				warning = strings.TrimSpace(warning + " An MQTT session discards a message with its original address, unless it still subscribes to that topic with QoS 1 or 2.")
-			}
 		} else if target != "" || (to.Exchange != "" && t.Exchange(vhost, to.Exchange) == nil) {
 			reason = missing
 		}
