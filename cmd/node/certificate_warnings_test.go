@@ -26,7 +26,7 @@ func TestCertificateWarningsCoverListenersAndLinks(t *testing.T) {
 		}
 	}
 	c.TLS, c.Certificates.ExpiryWarning = files, time.Second
-	if got := c.CertificateWarnings(); len(got) > 0 {
-		t.Errorf("got %q, want no warning", got)
+	if got := c.CertificateWarnings(); got != nil {
+		t.Errorf("got %#v, want nil", got)
 	}
 }

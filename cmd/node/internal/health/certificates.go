@@ -58,10 +58,10 @@ func (c Certificates) problems() (found []model.CertificateProblem, counts map[s
 	return found, counts
 }
 
-// Warnings describes the problems.
+// Warnings describes the problems. It returns nil if there are none.
 func (c Certificates) Warnings() []string {
 	found, _ := c.problems()
-	return xslices.Map(found, model.CertificateProblem.String)
+	return append([]string(nil), xslices.Map(found, model.CertificateProblem.String)...)
 }
 
 func (c Certificates) assess(item *certs.Item) (kind string, at time.Time) {
