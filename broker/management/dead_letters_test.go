@@ -127,7 +127,7 @@ func TestDryRunsOfMessageOperationsMakeTheChecks(t *testing.T) {
 	w.steps([]step{
 		{post + `/delete {"filter":{},"dry_run":true}`, 200, `{"done":5,"held":1,"failed":0,"next":null`},
 		{post + `/delete {"numbers":[6,3,1,1,9],"dry_run":true}`, 200, `{"done":2,"held":1,"failed":0,`},
-		{post + `/requeue {"filter":{},"dry_run":true}`, 200, `{"done":3,"held":1,"failed":2,"reason":"not moved: the queue that dead-lettered the message no longer exists"`},
+		{post + `/requeue {"filter":{},"dry_run":true}`, 200, `{"done":3,"held":1,"failed":2,"reason":"not moved: the queue that dead-lettered the message no longer exists; not moved: the message was never dead-lettered"`},
 		{post + `/requeue {"numbers":[4],"dry_run":true}`, 200, `"failed":1,"reason":"not moved: the message was never dead-lettered"`},
 		{post + `/move {"numbers":[1],"to":{"queue":"none"},"dry_run":true}`, 200, `{"done":0,"held":0,"failed":1,`},
 		{post + `/move {"numbers":[1],"to":{"exchange":"none"},"dry_run":true}`, 200, `{"done":0,"held":0,"failed":1,`},

@@ -258,6 +258,28 @@ func TestAnEditedCopyIsMarkedLikeAReplay(t *testing.T) {
 	}
 }
 
+// failingStore fails every move, and names only the first cause, as a leader does.
+type failingStore struct{ *world }
+
+func (failingStore) Operate(_ context.Context, _ queue.ID, o leader.Operation) (leader.Operated, error) {
+	return leader.Operated{Failed: uint64(len(o.Numbers)), Cause: "not moved: the message was never dead-lettered"}, nil
+}
+
+func TestAFailedReplayGivesEachReasonOnce(t *testing.T) {
+	w := newWorld(t)
+	w.keep(0)
+	w.store(0, migrated(t, nil), migrated(t, rejectedBy("gone")), migrated(t, nil), migrated(t, rejectedBy("gone")))
+	w.top.SetLevel(level.Seventh)
+	w.server.cfg.Messages = failingStore{w}
+	w.rewire()
+	for _, body := range []string{`{"filter":{},"dry_run":true}`, `{"filter":{}}`, `{"numbers":[1,2,3,4]}`} {
+		_, got := w.do(requeueOfQ + body)
+		if !strings.Contains(got, `"failed":4,`) || strings.Count(got, "never dead-lettered") != 1 || strings.Count(got, "no longer exists") != 1 {
+			t.Errorf("%s: %s", body, got)
+		}
+	}
+}
+
 func TestAnEditFinishesIfItsClientLeavesWhileTheCopyIsStored(t *testing.T) {
 	w, b, _ := forEditing(t, 0, deadLetter(t, "full", queue.Rejected, wire.Properties{}))
 	ctx, leave := context.WithCancel(t.Context())

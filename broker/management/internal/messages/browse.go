@@ -309,28 +309,19 @@ func (s *Browser) operateMessages(what string) api.Handler {
 		if err := cmp.Or(checkQueueID(f, &q), err, s.checkMove(r, q.VHost, o.To)); err != nil {
 			return err
 		}
-		if dryrun.Active(r.Context()) {
-			return s.preview(w, r, &q, o, search)
-		}
 		var result operatedJSON
-		replay := o.To != nil && o.To.Back
-		restricted := replay && checkDefaultWrite(r, q.VHost) != nil
-		if o.Numbers == nil || restricted || (replay && o.To.OriginalAddress) {
-			numbers := []uint64{} // only those that were checked, because a message can arrive after its number was looked up
-			err = s.visit(r, &q, o, search, &result, func(m *leader.Browsed) {
-				switch {
-				case !m.Held && restricted && !s.hasDeath(m): // a list can omit an x-death that the leader reads, so its destination is unchecked
-					result.Failed, result.Reason = result.Failed+1, neverDied
-				case !m.Held:
-					numbers = append(numbers, m.Number)
-				case search.through > 0 || o.Numbers != nil: // the selection is a fixed set, so the result accounts for all of it
-					result.Held++
-				}
-			})
-			o.Numbers = numbers
+		dry := dryrun.Active(r.Context())
+		if dry && q.Stream() {
+			return leader.ErrStream
+		}
+		if dry || o.Numbers == nil || (o.To != nil && o.To.Back) {
+			o.Numbers, err = s.choose(r, &q, o, search, &result)
 		}
 		if err := cmp.Or(err, r.Context().Err()); err != nil {
 			return err
+		}
+		if dry {
+			return api.Reply(w, result)
 		}
 		done, err := s.Store.Operate(r.Context(), q.ID, o)
 		if errors.Is(err, leader.ErrUnavailable) { // audit the attempt, because messages may have been removed despite the error
@@ -340,7 +331,8 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			return err
 		}
 		s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done)
-		result.Done, result.Held, result.Failed, result.Reason = done.Done, result.Held+done.Held, result.Failed+done.Failed, cmp.Or(done.Cause, result.Reason)
+		result.Done, result.Held = done.Done, result.Held+done.Held
+		result.addFailures(done.Failed, done.Cause)
 		return api.Reply(w, result)
 	}
 }

@@ -21,11 +21,6 @@ func (s *Browser) latestDeath(m *queue.Message) (xdeath.Death, bool) {
 	return d, died && (!d.Unverified || s.requireLevel(level.Seventh, "") == nil)
 }
 
-func (s *Browser) hasDeath(m *leader.Browsed) bool {
-	_, died := s.latestDeath(&m.Message)
-	return died
-}
-
 // headerGroup returns the value of filterGroup that selects the messages with this value of a header, or those without the header. It has a
 // digest, because a value can be binary, or as long as a stack trace.
 func headerGroup(name, value string, there bool) string {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 )
 
 // The reasons for which a move fails, as the dead-letter router words them.
@@ -20,25 +20,34 @@ const (
 	unroutable = "not moved: the message is not routed to any queue"
 )
 
-// preview is the dry run of an operation that has passed the checks of its request.
-func (s *Browser) preview(w http.ResponseWriter, r *http.Request, q *topology.Queue, o leader.Operation, search messageSearch) error {
-	if q.Stream() {
-		return leader.ErrStream
-	}
-	var result operatedJSON
-	count := func(m *leader.Browsed) {
-		if m.Held {
+// choose returns the numbers of the selected messages that the leader is to handle, and counts the others in result. It fails the replays
+// that cannot succeed, because the leader reports only one reason.
+func (s *Browser) choose(r *http.Request, q *topology.Queue, o leader.Operation, search messageSearch, result *operatedJSON) ([]uint64, error) {
+	dry, replay := dryrun.Active(r.Context()), o.To != nil && o.To.Back
+	restricted := replay && checkDefaultWrite(r, q.VHost) != nil
+	numbers := []uint64{} // only those that were checked, because a message can arrive after its number was looked up
+	err := s.visit(r, q, o, search, result, func(m *leader.Browsed) {
+		switch reason, warning := s.obstacle(q.VHost, o.To, m); {
+		case m.Held && (dry || search.through > 0 || o.Numbers != nil): // the selection is a fixed set, so the result accounts for all of it
 			result.Held++
-		} else if reason, warning := s.obstacle(q.VHost, o.To, m); reason != "" {
-			result.Failed, result.Reason = result.Failed+1, cmp.Or(result.Reason, reason)
-		} else {
-			result.Done, result.Warning = result.Done+1, cmp.Or(result.Warning, warning)
+		case m.Held:
+		// A list can omit an x-death that the leader reads. Its destination is then unchecked, so it needs the permission for all queues.
+		case reason != "" && (dry || restricted || (replay && reason != neverDied)):
+			result.addFailures(1, reason)
+		default:
+			if numbers = append(numbers, m.Number); dry {
+				result.Done, result.Warning = result.Done+1, cmp.Or(result.Warning, warning)
+			}
 		}
+	})
+	return numbers, err
+}
+
+// addFailures counts failed messages, and lists each reason once.
+func (j *operatedJSON) addFailures(n uint64, reason string) {
+	if j.Failed += n; !strings.Contains(j.Reason, reason) {
+		j.Reason = strings.TrimPrefix(j.Reason+"; "+reason, "; ")
 	}
-	if err := s.visit(r, q, o, search, &result, count); err != nil {
-		return err
-	}
-	return api.Reply(w, result)
 }
 
 // obstacle returns why a message cannot be moved, or "". It predicts neither an exchange's routing nor the refusal of a full queue. The
