@@ -151,6 +151,9 @@ func (w *ledWorld) AskAll(ctx context.Context, question []byte) (answers [][]byt
 }
 
 func (w *ledWorld) Place(q *topology.Queue) Place {
+	if w.led[q.Group] == nil { // the queue exists only in a dry run
+		return Place{}
+	}
 	return Place{Leader: w.led[q.Group].node, Members: []string{"n1", "n2"}, Online: []string{"n1", "n2"}}
 }
 

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"context"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/admission"
@@ -14,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/moves"
 	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/management/internal/parameters"
+	"github.com/warrenmq/warren/broker/management/internal/policyeffect"
 	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/internal/standbyapi"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
@@ -22,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/optional/tunnel"
 	"github.com/warrenmq/warren/internal/moveplan"
+	"github.com/warrenmq/warren/internal/unresponsive"
 )
 
 // wire registers the routes of all resources.
@@ -61,8 +64,11 @@ func (s *Server) assemble() []api.Route {
 		Defs: defs, Version: cfg.Version, RabbitMQVersion: cfg.RabbitMQVersion, Users: users,
 		Permissions: permissions, Globals: globals, Replicas: cfg.ExportedReplicas, Nodes: cfg.Nodes,
 	}
+	backlogs := func(ctx context.Context) policyeffect.Counter {
+		return policyeffect.AskLeaders(unresponsive.Track(ctx), peers, func(q *topology.Queue) string { return cfg.Queues.Place(q).Leader })
+	}
 	s.importer = &transfer.Import{
-		Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords,
+		Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords, Backlogs: backlogs,
 		MaxBodyBytes: cfg.MaxBodyBytes, Memory: s.gate.Memory, Logger: cfg.Logger, Nodes: cfg.Nodes, Replicas: cfg.ExportedReplicas,
 	}
 	s.queues = &queueAPI{
@@ -89,7 +95,7 @@ func (s *Server) assemble() []api.Route {
 		permissions.Routes(),
 		(&accounts.Limits{Defs: defs, Audit: s.audit, Access: cfg.Access, Quotas: cfg.Core.Quotas}).Routes(),
 		s.attempts.Routes(),
-		s.policyRoutes(defs, peers),
+		s.policyRoutes(defs, backlogs),
 		params.Routes(),
 		globals.Routes(),
 		s.links.Routes(),
@@ -124,14 +130,13 @@ func (s *Server) assemble() []api.Route {
 }
 
 // policyRoutes returns the routes for both kinds of policies, their previews, and the settings that they can have.
-func (s *Server) policyRoutes(defs api.Catalog, peers nodequery.Client) []api.Route {
+func (s *Server) policyRoutes(defs api.Catalog, backlogs func(context.Context) policyeffect.Counter) []api.Route {
 	routes := (&parameters.Settings{Defs: defs}).Routes()
-	leaderOf := func(q *topology.Queue) string { return s.cfg.Queues.Place(q).Leader }
 	for _, policies := range []*parameters.Policies{
 		{Defs: defs, Audit: s.audit},
 		{Defs: defs, Audit: s.audit, Operator: true, Closed: s.cfg.Restrictions.operatorPolicies()},
 	} {
-		previews := &parameters.PolicyPreviews{Policies: policies, Peers: peers, LeaderOf: leaderOf, Memory: s.gate.Memory}
+		previews := &parameters.PolicyPreviews{Policies: policies, Backlogs: backlogs, Memory: s.gate.Memory}
 		routes = slices.Concat(routes, policies.Routes(), previews.Routes())
 	}
 	return routes

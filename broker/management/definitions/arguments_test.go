@@ -207,3 +207,15 @@ func TestImportWarnsOfJobArgumentsThatHaveNoEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusedQueueOrExchangeGetsNoWarning(t *testing.T) {
+	s := &store{top: topology.New()}
+	s.top.SetLevel(level.Seventh)
+	report, err := Import(t.Context(), config(s, "/"), []byte(`{"exchanges":[{"name":"x","type":"none","arguments":{"x-alternate-exchange":"a"}}],"queues":[
+		{"name":"kept","arguments":{"x-expries":1}},
+		{"name":"refused","arguments":{"x-expries":1,"x-message-deduplication":true,"x-deduplication-scope":"Queued"}}]}`))
+	if err == nil || report.FailedCount != 2 || report.WarningCount != 1 {
+		t.Errorf("%v, %+v", err, report)
+	}
+	wantNotes(t, report.Warnings, `queue "kept"`)
+}

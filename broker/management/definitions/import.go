@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -146,11 +147,10 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 			return err
 		}
 	}
-	i.warnOfMissingUpstreams()
 	i.warnOfPolicyEffects()
-	i.report.sort()
+	i.report.finish()
 	if i.report.FailedCount > 0 {
-		return cmp.Or(i.cause, errcode.ImportFailed).Wrap(&ImportError{ImportReport: i.report})
+		return cmp.Or(i.cause, errcode.ImportFailed).Wrap(&ImportError{ImportReport: i.report, dryRun: dryrun.Active(ctx)})
 	}
 	return nil
 }

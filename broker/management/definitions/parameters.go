@@ -175,14 +175,13 @@ func (i *importer) parameter(ctx context.Context, e entry) error {
 	case slices.Contains(internalComponents, component):
 		return skipped("it is internal state of RabbitMQ")
 	case topology.IsLink(component):
-		return i.deferLink(e)
+		// A link starts as soon as it is stored. Before the queues, exchanges and bindings exist, it would declare queues with the wrong
+		// arguments or drop unroutable messages.
+		return i.deferEntry(&i.links, e)
 	case component == spec.VHostLimitsComponent && !i.hasQueueLimit(i.vhostOf(e)):
 		// Import the limits after the queues. The exported vhost may have more queues than its limit allows, if they were created before
 		// the limit was set. Applying the limit first would reject them.
-		i.mu.Lock()
-		defer i.mu.Unlock()
-		i.limits = append(i.limits, e)
-		return errDeferred
+		return i.deferEntry(&i.limits, e)
 	}
 	return i.setParameter(ctx, e)
 }
@@ -236,12 +235,11 @@ func (i *importer) setParameter(ctx context.Context, e entry) error {
 	return nil
 }
 
-// deferLink postpones the import of a shovel or federation upstream until the queues, exchanges and bindings exist. A link starts as soon
-// as it is stored. If it started too early, it would declare queues with the wrong arguments or drop unroutable messages.
-func (i *importer) deferLink(e entry) error {
+// deferEntry adds an entry to the list of a later step.
+func (i *importer) deferEntry(list *[]entry, e entry) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.links = append(i.links, e)
+	*list = append(*list, e)
 	return errDeferred
 }
 
@@ -274,35 +272,25 @@ func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Comma
 
 // importedPolicy is a policy or an operator policy that the import has stored.
 type importedPolicy struct {
-	entry       entry
-	vhost, name string
-	operator    bool
-	definition  map[string]any
+	topology.SetPolicy
+	entry entry
 }
 
-// warnOfMissingUpstreams warns if an imported policy names a nonexistent federation upstream or upstream set.
-func (i *importer) warnOfMissingUpstreams() {
-	for _, p := range i.policies {
-		var warnings []string
-		i.cfg.Topology.View(func(t *topology.Topology) { warnings = spec.UpstreamWarnings(t, p.vhost, p.definition) })
-		i.warn(p.entry, warnings...)
-	}
-}
-
-// warnOfPolicyEffects warns of the queues that an imported policy skips, or in which its retries do not work. It must run after the queues
-// are imported.
+// warnOfPolicyEffects warns if an imported policy names a nonexistent federation upstream or upstream set. It also warns of the queues that
+// the policy skips, or in which its retries do not work. It must run after the upstreams and queues are imported.
 func (i *importer) warnOfPolicyEffects() {
-	if i.cfg.NoPolicyReview {
-		return
-	}
 	warnings := make([][]string, len(i.policies))
 	i.cfg.Topology.View(func(t *topology.Topology) {
 		reviews := make(map[string]*arguments.PolicyReview)
 		for n, p := range i.policies {
-			if reviews[p.vhost] == nil {
-				reviews[p.vhost] = arguments.ReviewPolicies(t, p.vhost)
+			warnings[n] = spec.UpstreamWarnings(t, p.VHost, p.Policy.Definition)
+			if i.cfg.NoPolicyReview {
+				continue
 			}
-			warnings[n] = reviews[p.vhost].Warnings(p.operator, p.name)
+			if reviews[p.VHost] == nil {
+				reviews[p.VHost] = arguments.ReviewPolicies(t, p.VHost)
+			}
+			warnings[n] = append(warnings[n], reviews[p.VHost].Warnings(p.Operator, p.Policy.Name)...)
 		}
 	})
 	for n, p := range i.policies {
@@ -328,5 +316,5 @@ func (i *importer) warnOfRetries(e entry, declared *topology.Queue) {
 func (i *importer) notePolicy(e entry, set topology.SetPolicy) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.policies = append(i.policies, importedPolicy{e, set.VHost, set.Policy.Name, set.Operator, set.Policy.Definition})
+	i.policies = append(i.policies, importedPolicy{set, e})
 }

@@ -53,20 +53,26 @@ type ImportNote struct {
 
 func (n ImportNote) String() string { return n.Object + ": " + n.Reason }
 
-// sort puts the notes in a stable order, and makes empty lists appear as [] in JSON.
-func (r *ImportReport) sort() {
+// finish puts the notes in a stable order, and makes empty lists appear as [] in JSON. It drops the warnings of refused queues and exchanges.
+func (r *ImportReport) finish() {
 	order := slices.Concat(clusterCategories, vhostCategories)
-	for _, list := range []*[]ImportNote{&r.Failed, &r.Skipped, &r.Warnings} {
-		*list = append([]ImportNote{}, *list...)
-		slices.SortStableFunc(*list, func(a, b ImportNote) int {
-			return cmp.Or(cmp.Compare(slices.Index(order, a.Category), slices.Index(order, b.Category)), cmp.Compare(a.Index, b.Index))
-		})
+	byEntry := func(a, b ImportNote) int {
+		return cmp.Or(cmp.Compare(slices.Index(order, a.Category), slices.Index(order, b.Category)), cmp.Compare(a.Index, b.Index))
 	}
+	for _, list := range []*[]ImportNote{&r.Failed, &r.Skipped, &r.Warnings} {
+		*list = append([]ImportNote{}, slices.SortedStableFunc(slices.Values(*list), byEntry)...)
+	}
+	kept := slices.DeleteFunc(r.Warnings, func(n ImportNote) bool {
+		_, failed := slices.BinarySearchFunc(r.Failed, n, byEntry)
+		return failed && (n.Category == "queues" || n.Category == "exchanges")
+	})
+	r.Warnings, r.WarningCount = kept, r.WarningCount-len(r.Warnings)+len(kept)
 }
 
 // ImportError means that the whole file was processed, but some entries could not be imported.
 type ImportError struct {
 	ImportReport
+	dryRun bool
 
 	//lint:ignore U1000 package errcode uses it through an unexported method
 	errorDetails
@@ -78,6 +84,9 @@ var _ errcode.Error = (*ImportError)(nil)
 
 // Summary counts the failures without listing them.
 func (e *ImportError) Summary() string {
+	if e.dryRun {
+		return fmt.Sprintf("the import would be incomplete: %d definition(s) would fail", e.FailedCount)
+	}
 	if e.Accepted == 0 {
 		return fmt.Sprintf("nothing was imported: %d definition(s) failed", e.FailedCount)
 	}

@@ -42,9 +42,6 @@ func (i *importer) redeclareExchange(ctx context.Context, e entry, c topology.De
 	bounded, cancel := context.WithTimeout(ctx, temporaryTimeout)
 	defer cancel()
 	err := i.declare(bounded, c)
-	if err == nil {
-		return nil
-	}
 	if !isRefusal(err) {
 		return unverified(ctx, "exchange", c.Exchange.Name, err)
 	}
@@ -60,9 +57,6 @@ func (i *importer) redeclareExchange(ctx context.Context, e entry, c topology.De
 // rebindTemporary repeats an existing binding of a temporary queue.
 func (i *importer) rebindTemporary(ctx context.Context, b topology.Binding) error {
 	err := i.declare(ctx, topology.Bind{Binding: b})
-	if err == nil {
-		return nil
-	}
 	if !isRefusal(err) {
 		return unverified(ctx, "queue", b.Destination, err)
 	}
@@ -83,7 +77,7 @@ func isRefusal(err error) bool {
 
 // unverified turns a cluster error into the failure of one entry, so that an unresponsive node cannot stop the import of a starting node.
 func unverified(ctx context.Context, kind, name string, err error) error {
-	if ctx.Err() != nil {
+	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	return spec.Invalid(fmt.Sprintf("cannot verify that the %s %q still exists: %v; import again when all nodes respond", kind, name, err))

@@ -3,24 +3,17 @@ package parameters
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/policyeffect"
-	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/internal/unresponsive"
 )
-
-// previewTime limits a preview's waits for memory and for the queues' figures. Figures that are missing by then are reported as unknown.
-const previewTime = 30 * time.Second
 
 // PolicyPreviews serves the effect that a PUT or a DELETE of Policies would have. A preview has a route of its own, because an older node
 // might ignore a query parameter and make the change.
 type PolicyPreviews struct {
 	Policies *Policies
-	Peers    nodequery.Client
-	LeaderOf func(*topology.Queue) string
+	Backlogs func(context.Context) policyeffect.Counter
 	Memory   api.Memory
 }
 
@@ -40,9 +33,7 @@ func (s *PolicyPreviews) previewSet(w http.ResponseWriter, r *http.Request, p ap
 	}
 	// Empty definitions at the cluster's level run the state machine's own checks.
 	scratch := topology.New()
-	var level uint64
-	s.Policies.Defs.View(func(t *topology.Topology) { level = t.Level() })
-	scratch.SetLevel(level)
+	s.Policies.Defs.View(func(t *topology.Topology) { scratch.SetLevel(t.Level()) })
 	if _, err := scratch.Apply(topology.SetPolicy{VHost: "/", Operator: s.Policies.Operator, Policy: x}); err != nil {
 		return err
 	}
@@ -59,13 +50,13 @@ func (s *PolicyPreviews) previewDelete(w http.ResponseWriter, r *http.Request, p
 
 func (s *PolicyPreviews) reply(w http.ResponseWriter, r *http.Request, c policyeffect.Change, warnings []string) error {
 	ctx := api.LiftLimits(w, r) // a long scan must not hold up the real changes that wait for admission
-	limited, cancel := context.WithTimeout(unresponsive.Track(ctx), previewTime)
+	limited, cancel := context.WithTimeout(ctx, policyeffect.QueryTime)
 	defer cancel()
 	account, err := s.Memory.Reserve(limited, s.Memory.Budget.QueryBytes())
 	if err != nil {
 		return err
 	}
-	preview, err := policyeffect.Preview(ctx, s.Policies.Defs, c, policyeffect.AskLeaders(limited, s.Peers, s.LeaderOf))
+	preview, err := policyeffect.Preview(ctx, s.Policies.Defs, c, s.Backlogs(limited))
 	account.Close() // before the response, which has no write deadline
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package policyeffect
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,12 +30,8 @@ type arrivals struct {
 
 type policies struct{ user, operator *policy.Policy }
 
-func newArrivals() arrivals {
-	return arrivals{make(map[string]*arrival), make(map[queue.ID]policies)}
-}
-
 // add records the immediate removals of a queue. Every queue that they can reach is assumed to get them all.
-func (a arrivals) add(from *transition, b Backlog, removals []PolicyRemoval) {
+func (a *arrivals) add(from *transition, b Backlog, removals []PolicyRemoval) {
 	var messages uint64
 	for _, r := range removals {
 		if r.DeadLettered && !r.Later {
@@ -51,7 +48,7 @@ func (a arrivals) add(from *transition, b Backlog, removals []PolicyRemoval) {
 }
 
 // settings returns a queue's settings after the change.
-func (a arrivals) settings(t *topology.Topology, q *topology.Queue) queue.Settings {
+func (a *arrivals) settings(t *topology.Topology, q *topology.Queue) queue.Settings {
 	if p, changes := a.changed[q.ID]; changes {
 		return policy.Settings(queue.Settings{}, q.Arguments, p.user, p.operator)
 	}
@@ -63,13 +60,14 @@ func removesMessages(s *queue.Settings) bool {
 }
 
 // report adds the removals of the dead-letter queues to a preview.
-func (a arrivals) report(defs api.Catalog, vhost string, count Counter, to *PolicyPreview) {
+func (a *arrivals) report(defs api.Catalog, c Change, count Counter, to *PolicyPreview) {
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(a.byName)), batchSize) {
 		var limited []transition
 		var queues []*topology.Queue
 		defs.View(func(t *topology.Topology) {
+			t = cmp.Or(c.Result, t)
 			for _, name := range names {
-				if q := t.Queue(vhost, name); q != nil {
+				if q := t.Queue(c.VHost, name); q != nil {
 					if s := a.settings(t, q); removesMessages(&s) {
 						limited, queues = append(limited, transition{queue: q, after: s, fate: a.onwardFate(t, q, &s)}), append(queues, q)
 					}
@@ -89,7 +87,7 @@ func (a arrivals) report(defs api.Catalog, vhost string, count Counter, to *Poli
 
 // onwardFate is the fate of the messages that a dead-letter queue removes. It looks one queue further, and promises nothing if that queue
 // has limits too. That covers a route back to the first queue, which is a cycle.
-func (a arrivals) onwardFate(t *topology.Topology, q *topology.Queue, s *queue.Settings) fate {
+func (a *arrivals) onwardFate(t *topology.Topology, q *topology.Queue, s *queue.Settings) fate {
 	f := fateOf(t, q, s)
 	for _, name := range f.targets {
 		if next := t.Queue(q.VHost, name); next != nil && removesMessages(new(a.settings(t, next))) {

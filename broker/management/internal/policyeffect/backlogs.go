@@ -2,6 +2,7 @@ package policyeffect
 
 import (
 	"context"
+	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/moves"
 	"github.com/warrenmq/warren/broker/management/nodequery"
@@ -10,6 +11,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/xslices"
 )
+
+// QueryTime limits a preview's waits for memory and for the queues' figures. Figures that are missing by then are reported as unknown.
+const QueryTime = 30 * time.Second
 
 // AskLeaders returns a Counter for one preview. Once ctx has ended, all figures are unknown. leaderOf names the node that leads a queue.
 func AskLeaders(ctx context.Context, peers nodequery.Client, leaderOf func(*topology.Queue) string) Counter {

@@ -14,17 +14,19 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/setting"
+	"github.com/warrenmq/warren/internal/xmaps"
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // batchSize is the number of objects that are examined under one lock, and of queues in one query.
 const batchSize = 500
 
-// Change sets or deletes one policy.
+// Change sets or deletes one policy. With Result, it instead stands for any number of changes, and its preview has only the removals.
 type Change struct {
 	VHost, Name string
 	Operator    bool
-	Policy      *policy.Policy // nil deletes it
+	Policy      *policy.Policy     // nil deletes it
+	Result      *topology.Topology // a private copy of the definitions after the changes
 }
 
 // Counter returns the current figures of queues. It omits a queue whose figures are unknown.
@@ -32,7 +34,7 @@ type Counter func([]*topology.Queue) map[queue.ID]Backlog
 
 // Preview returns the effect of a valid change. It fails only if ctx ends.
 func Preview(ctx context.Context, defs api.Catalog, c Change, count Counter) (*PolicyPreview, error) {
-	s := scan{Change: c, arrivals: newArrivals(), preview: &PolicyPreview{
+	s := scan{Change: c, preview: &PolicyPreview{
 		Displaced: []PolicyGroup{}, Outranked: []PolicyGroup{}, Skipped: []PolicyGroup{}, Merged: []PolicyGroup{},
 		Removals: []PolicyRemoval{}, Warnings: []string{},
 	}}
@@ -55,7 +57,7 @@ func Preview(ctx context.Context, defs api.Catalog, c Change, count Counter) (*P
 		s.countRemovals(s.examineQueues(defs, batch), count)
 	}
 	before := s.preview.Removal
-	s.arrivals.report(defs, c.VHost, count, s.preview)
+	s.arrivals.report(defs, c, count, s.preview)
 	s.preview.overflows = s.preview.Removal.QueuesUnknown - before.QueuesUnknown
 	for batch := range slices.Chunk(exchanges, batchSize) {
 		defs.View(func(t *topology.Topology) {
@@ -73,8 +75,6 @@ type object struct {
 	kind policy.Kind
 	name string
 }
-
-func (o object) isExchange() bool { return o.kind == policy.Exchange }
 
 // scan builds one preview.
 type scan struct {
@@ -111,15 +111,15 @@ func (s *scan) examineQueues(defs api.Catalog, batch []*topology.Queue) (endange
 			}
 			user, operator := t.QueuePolicies(q)
 			winner := s.side(&user, &operator)
-			next := s.choose(t, o, *winner)
-			if next == *winner {
+			if next := s.choose(t, o, *winner); next != *winner {
+				*winner = next
+				xmaps.Put(&s.arrivals.changed, q.ID, policies{user, operator})
+			} else if s.Result == nil || s.Result.QueueByID(q.ID) == nil {
 				continue
 			}
-			*winner = next
-			s.arrivals.changed[q.ID] = policies{user, operator}
-			change := transition{queue: q, before: t.Settings(q), after: policy.Settings(queue.Settings{}, q.Arguments, user, operator)}
+			change := transition{queue: q, before: t.Settings(q), after: s.arrivals.settings(cmp.Or(s.Result, t), q)}
 			if len(change.threats()) > 0 {
-				change.fate = fateOf(t, q, &change.after)
+				change.fate = fateOf(cmp.Or(s.Result, t), q, &change.after)
 				endangered = append(endangered, change)
 			}
 		}
@@ -131,6 +131,7 @@ func (s *scan) examineQueues(defs api.Catalog, batch []*topology.Queue) (endange
 func (s *scan) examineExchange(t *topology.Topology, x *topology.Exchange) {
 	user, operator := t.ExchangePolicies(x)
 	before, had := policy.Alternate(x.Arguments, user, operator)
+	user, operator = cmp.Or(s.Result, t).ExchangePolicies(x)
 	winner := s.side(&user, &operator)
 	*winner = s.choose(t, object{policy.Exchange, x.Name}, *winner)
 	if after, has := policy.Alternate(x.Arguments, user, operator); had && (!has || after != before) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/internal/plural"
 )
 
@@ -55,7 +56,7 @@ type PolicyTargetNames struct {
 
 func (t *PolicyTargets) add(o object) {
 	n := &t.Queues
-	if o.isExchange() {
+	if o.kind == policy.Exchange {
 		n = &t.Exchanges
 	}
 	if n.Count++; len(n.Names) < maxNames {

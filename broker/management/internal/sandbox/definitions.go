@@ -54,6 +54,9 @@ func (d *Definitions) View(read func(*topology.Topology)) {
 	read(d.copied)
 }
 
+// Changed returns the copy, or nil if no command has been applied. The caller must not apply commands while it uses the copy.
+func (d *Definitions) Changed() *topology.Topology { return d.copied }
+
 // Current is the source's read barrier.
 func (d *Definitions) Current(ctx context.Context) error { return d.Source.Current(ctx) }
 
@@ -114,9 +117,7 @@ func copyOf(source Source) (copied *topology.Topology, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("copy the definitions for a dry run: %w", err)
 	}
-	var level uint64
-	source.View(func(t *topology.Topology) { level = t.Level() })
-	copied.SetLevel(level)
+	source.View(func(t *topology.Topology) { copied.SetLevel(t.Level()) })
 	return copied, nil
 }
 

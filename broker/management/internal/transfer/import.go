@@ -19,6 +19,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/accounts"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/policyeffect"
+	"github.com/warrenmq/warren/broker/management/internal/sandbox"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/internal/errcode"
 )
@@ -34,6 +36,7 @@ type Import struct {
 	Logger       *slog.Logger
 	Nodes        api.NodeSet
 	Replicas     ReplicaCounts
+	Backlogs     func(context.Context) policyeffect.Counter
 }
 
 // Routes returns the route table.
@@ -98,9 +101,14 @@ func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api
 	report, err := s.As(ctx, api.CallerOf(ctx), definitions.Config{VHost: p["vhost"], PauseLinks: pauseLinks, ServerNamed: serverNamed}, file)
 	incomplete, isIncomplete := errors.AsType[*definitions.ImportError](err)
 	_, unreadable := errors.AsType[spec.InvalidError](err)
+	if dry, ok := s.Defs.Definitions.(*sandbox.Definitions); ok && dry.Changed() != nil && (err == nil || isIncomplete) {
+		if err := s.warnOfRemovals(r.Context(), dry, &report); err != nil {
+			return err
+		}
+	}
 	switch {
 	case isIncomplete:
-		body := importProblem{api.Problem{Error: "bad_request", Reason: incomplete.Error()}, incomplete.ImportReport}
+		body := importProblem{api.Problem{Error: "bad_request", Reason: incomplete.Error()}, report}
 		return &api.Error{Status: http.StatusBadRequest, Code: errcode.Of(err).Code, Body: body}
 	case unreadable:
 		return api.BadRequest(err.Error())
@@ -117,6 +125,34 @@ func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api
 		addImportWarnings(w, &report)
 		return api.Done(w, false)
 	}
+}
+
+// warnOfRemovals puts the removals that a dry run's policies would cause first in its warnings. It compares the live definitions with the
+// result of the whole import, because the file's policies can override or inherit from each other.
+func (s *Import) warnOfRemovals(ctx context.Context, dry *sandbox.Definitions, report *definitions.ImportReport) error {
+	limited, cancel := context.WithTimeout(ctx, policyeffect.QueryTime)
+	defer cancel()
+	live, count := api.Catalog{Definitions: &sandbox.Definitions{Source: dry.Source}}, s.Backlogs(limited)
+	var notes []definitions.ImportNote
+	for _, vhost := range dry.Changed().VHosts() {
+		p, err := policyeffect.Preview(ctx, live, policyeffect.Change{VHost: vhost, Result: dry.Changed()}, count)
+		if err != nil {
+			return err
+		}
+		note := definitions.ImportNote{Category: "policies", Index: -1, Object: fmt.Sprintf("policies in vhost %q", vhost), Reason: p.Removal.Summary}
+		if len(p.Removals) > 0 {
+			notes = append(notes, note)
+		}
+		for _, removal := range p.Removals {
+			note.Object, note.Reason = fmt.Sprintf("queue %q in vhost %q", removal.Queue, vhost), removal.Detail
+			if removal.Exchange != nil {
+				note.Object = fmt.Sprintf("exchange %q in vhost %q", *removal.Exchange, vhost)
+			}
+			notes = append(notes, note)
+		}
+	}
+	report.Warnings, report.WarningCount = slices.Insert(report.Warnings, 0, notes...), report.WarningCount+len(notes)
+	return nil
 }
 
 // importProblem is the response to an import in which some entries failed.
