@@ -80,3 +80,13 @@ func TestInheritIsABooleanOfLevel7(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysThatExcludeEachOtherCanMeetThroughInheritance(t *testing.T) {
+	fair := &Policy{Name: "a", Definition: inheriting(keys{"fair-key": "routing-key"})}
+	for key, conflicts := range map[string]bool{"group-key": true, "dead-letter-routing-key": false} {
+		merged := Match([]*Policy{fair, {Name: "b", Definition: keys{key: "routing-key"}}}, QuorumQueue, "q")
+		if got := merged.Conflict(); (got != "") != conflicts || merged.Origin(key) != "b" {
+			t.Errorf("with %s from %q, the conflict is %q", key, merged.Origin(key), got)
+		}
+	}
+}
