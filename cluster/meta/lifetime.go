@@ -73,12 +73,8 @@ func (s *state) dropVolatile() (topology.Result, error) {
 // process keeps alive.
 func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	r, err := s.topology.Apply(topology.DropTransient{Home: node, BeforeEpoch: before})
-	if err != nil {
-		return r, err
-	}
-	gone, err := s.dropVolatile()
-	r.Changes = append(r.Changes, gone.Changes...)
-	return r, err
+	gone, dropErr := s.dropVolatile()
+	return topology.Result{Changes: append(r.Changes, gone.Changes...)}, errors.Join(err, dropErr)
 }
 
 // transients deletes the transient queues of dead nodes. It normally waits DropAfter, in case the node is only unreachable. If the process
@@ -107,25 +103,20 @@ func (t *leaderState) transients(ctx context.Context, v view) error {
 func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		if n.Ended || !t.dead.atLeast(n.ID, t.cfg.DropAfter) {
-			continue
+		if !n.Ended && t.dead.atLeast(n.ID, t.cfg.DropAfter) {
+			errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_End{
+				End: &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch}}}).err)
 		}
-		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_End{
-			End: &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch}}}).err)
 	}
-	met, first, differ := &pb.MetaOverlap{}, uint64(0), false
+	met, since := &pb.MetaOverlap{}, make(map[uint64]bool)
 	for _, p := range t.cfg.alive() {
 		i := slices.IndexFunc(v.nodes, func(n Node) bool { return n.ID == p.GetId() && n.Epoch == p.GetEpoch() })
-		if i < 0 {
-			continue // the process has not registered yet
+		if i >= 0 { // otherwise, the process has not registered yet
+			since[v.nodes[i].Since] = true
+			met.Processes = append(met.Processes, p)
 		}
-		if len(met.Processes) == 0 {
-			first = v.nodes[i].Since
-		}
-		differ = differ || v.nodes[i].Since != first
-		met.Processes = append(met.Processes, p)
 	}
-	if differ {
+	if len(since) > 1 {
 		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Overlap{Overlap: met}}).err)
 	}
 	return errs
@@ -135,12 +126,10 @@ func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 // set, a new queue leader might not wait for the process to resume its consumers.
 func (t *leaderState) reinstate(ctx context.Context, v view) error {
 	var errs error
+	alive := t.cfg.alive()
 	for _, n := range v.nodes {
-		if !n.Ended || !v.alive[n.ID] {
-			continue
-		}
-		alive := t.cfg.alive()
-		if slices.ContainsFunc(alive, func(p *pb.MetaProcess) bool { return p.GetId() == n.ID && p.GetEpoch() == n.Epoch }) {
+		runs := slices.ContainsFunc(alive, func(p *pb.MetaProcess) bool { return p.GetId() == n.ID && p.GetEpoch() == n.Epoch })
+		if n.Ended && v.alive[n.ID] && runs {
 			errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
 				Register: &pb.MetaRegister{Node: nodeToProto(n), Alive: alive}}}).err)
 		}

@@ -465,11 +465,10 @@ func (o *session) first(number uint64) bool {
 
 // floor returns the number below which the commands of a process are refused, or 0 if it has no session.
 func (o sessions) floor(p process) uint64 {
-	rec := o[p.id]
-	if rec == nil || rec.epoch != p.epoch {
-		return 0
+	if rec := o[p.id]; rec != nil && rec.epoch == p.epoch {
+		return rec.floor
 	}
-	return rec.floor
+	return 0
 }
 
 func (o sessions) applied(id string, epoch, number uint64) bool {
