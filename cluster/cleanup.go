@@ -113,8 +113,8 @@ func (d *Definitions) removalPending(ctx context.Context, q *topology.Queue) boo
 	return r.Pending || r.Abandoned
 }
 
-// predatesRestart reports whether a transient exchange was declared before a full cluster restart. Such an exchange is
-// removed once every node has restarted or been declared dead (meta/lifetime.go).
+// predatesRestart reports whether a transient exchange was declared before a full cluster restart, and may still be removed. The meta group
+// decides that once every node has restarted or been declared dead (meta/lifetime.go).
 func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
 	return !x.Durable && slices.ContainsFunc(d.cfg.Meta.Nodes(), func(n meta.Node) bool {
 		return n.ID == d.cfg.Self.Node && x.Serial <= n.Since

@@ -91,11 +91,12 @@ func TestDeletionCascades(t *testing.T) {
 			DeleteExchange{"/", "late", false},
 			[]string{"-b late>q", "-x late", "-q amq.delayed.late"}},
 		{"a cluster restart drops non-durable exchanges but keeps durable auto-delete ones",
-			[]Command{durable("q", nil), DeclareExchange{Exchange: Exchange{VHost: "/", Name: "v", Type: RecentHistory}}, bindQueue("v", "q", "", nil),
+			[]Command{DeclareExchange{Exchange: Exchange{VHost: "/", Name: "v", Type: Fanout}},
+				exclusive("e", "c"), Bind{Binding: Binding{VHost: "/", Source: "v", Destination: "e"}, Connection: "c"},
 				DeclareExchange{Exchange: Exchange{VHost: "/", Name: "s", Type: Fanout, AutoDelete: true, Durable: true}}, bindExchange("s", "v"),
 				DeclareExchange{Exchange: Exchange{VHost: "/", Name: "later", Type: Fanout}}},
 			DropVolatile{Through: 4},
-			[]string{"-b v>q", "-b s>v", "-x v", "-q amq.history.v"}},
+			[]string{"-b v>e", "-b s>v", "-x v"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			top := New()

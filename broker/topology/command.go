@@ -91,8 +91,8 @@ type DropTransient struct {
 	BeforeEpoch uint64
 }
 
-// DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings. Such exchanges must not survive
-// a cluster restart. The cluster counts as restarted once every node has stopped at least once since the exchange was declared.
+// DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings, after a cluster restart. From
+// level 7, it keeps the exchanges that lead to a replicated queue.
 type DropVolatile struct{ Through uint64 }
 
 // Bind adds a binding, unless it already exists.

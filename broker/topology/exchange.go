@@ -217,13 +217,46 @@ func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	t.work += uint64(t.used.exchanges)
 	for _, name := range t.VHosts() {
 		v := t.vhosts[name]
+		var needed map[string]bool
+		if t.level >= level.Seventh {
+			needed = v.leadingToReplicatedQueues()
+		}
 		for _, x := range t.Exchanges(name) {
-			if !x.Durable && x.Serial <= c.Through {
+			if !x.Durable && x.Serial <= c.Through && !needed[x.Name] {
 				_, changes = t.removeExchange(v, x, changes)
 			}
 		}
 	}
-	return Result{Changes: changes}, nil
+	return Result{Changes: markLost(changes)}, nil
+}
+
+// leadingToReplicatedQueues returns the names of the exchanges from which bindings and alternate exchanges can lead a message to a
+// replicated queue. An exchange's hidden queue counts, because it may hold confirmed messages.
+func (v *vhost) leadingToReplicatedQueues() map[string]bool {
+	const goal = ""                      // stands for the replicated queues, since the default exchange leads to all of them
+	sources := make(map[string][]string) // by destination exchange
+	for _, x := range v.exchanges {
+		if x.KeepsMessages() {
+			sources[goal] = append(sources[goal], x.Name)
+		} else if alternate, ok := x.AlternateExchange(); ok {
+			sources[alternate] = append(sources[alternate], x.Name)
+		}
+	}
+	for b := range v.bindings.all {
+		if b.ToExchange {
+			sources[b.Destination] = append(sources[b.Destination], b.Source)
+		} else if v.queues[b.Destination].Copied() {
+			sources[goal] = append(sources[goal], b.Source)
+		}
+	}
+	found := make(map[string]bool)
+	for next := []string{goal}; len(next) > 0; next = next[1:] {
+		if !found[next[0]] {
+			found[next[0]] = true
+			next = append(next, sources[next[0]]...)
+		}
+	}
+	return found
 }
 
 // The exchanges to which nodes publish events and traces. Clients can only bind to them.

@@ -182,10 +182,14 @@ func (t *Topology) dropTransient(c DropTransient) (Result, error) {
 			changes = t.removeQueue(q, changes)
 		}
 	}
-	for i := range changes {
-		changes[i].Lost = changes[i].Kind == QueueRemoved
+	return Result{Changes: markLost(changes)}, nil
+}
+
+func markLost(changes []Change) []Change {
+	for i, c := range changes {
+		changes[i].Lost = c.Kind == QueueRemoved || c.Kind == ExchangeRemoved
 	}
-	return Result{Changes: changes}, nil
+	return changes
 }
 
 // removeQueue removes q, its bindings, and any auto-delete exchanges that are left without bindings.

@@ -125,7 +125,7 @@ type Change struct {
 	Exchange *Exchange
 	Queue    *Queue // the affected queue, or the destination queue of a binding
 	Binding  *Binding
-	Lost     bool // the queue was removed by DropTransient, and not at a client's request
+	Lost     bool // the queue or exchange was removed by DropTransient or DropVolatile, and not at a client's request
 }
 
 // Apply executes a command and takes ownership of its arguments. On failure, Apply returns an *Error and changes nothing.

@@ -6,12 +6,13 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
 
 // A non-durable exchange survives rolling restarts, but not a moment at which all nodes are down. More precisely, a chain of processes with
-// overlapping lifetimes must reach from the exchange's declaration to a running process.
+// overlapping lifetimes must reach from the exchange's declaration to a running process. topology.DropVolatile has the exceptions.
 //
 // Definitions get increasing serial numbers, and a process keeps alive the exchanges numbered above its Node.Since. Registration sets
 // Node.Since to the latest serial number, so a new process covers only future exchanges. Processes found running at the same time then all
@@ -65,6 +66,9 @@ func (s *state) dropVolatile() (topology.Result, error) {
 	}
 	if !any || since == 0 || s.pair.Closed {
 		return topology.Result{}, nil
+	}
+	if s.level >= level.Seventh {
+		s.keepVolatile() // or declarations would wait forever for the removal of the exchanges that remain
 	}
 	return s.topology.Apply(topology.DropVolatile{Through: since})
 }

@@ -1,6 +1,9 @@
 package meta
 
 import (
+	"log/slog"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -93,6 +96,77 @@ func TestNonDurableExchangesSurviveAPartition(t *testing.T) {
 		for _, n := range c.list() {
 			if !n.hasExchange("x") {
 				t.Errorf("%s has lost the exchange", n.id())
+			}
+		}
+	})
+}
+
+// restartLog collects the log of all nodes.
+type restartLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *restartLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *restartLog) count(text string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Count(l.text.String(), text)
+}
+
+func TestAFullRestartKeepsRoutingToAReplicatedQueueAndLogsItsDeletions(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		var log restartLog
+		c.log = slog.New(slog.NewTextHandler(&log, nil))
+		nodes := c.startThreeVoters(nil)
+		apply := func(commands ...topology.Command) {
+			for _, command := range commands {
+				_, err := c.leader().running().Apply(t.Context(), command)
+				must(t, err)
+			}
+		}
+		restart := func(together ...*simNode) {
+			for _, n := range together {
+				n.stop()
+			}
+			time.Sleep(2 * time.Second)
+			for _, n := range together {
+				n.start()
+			}
+			c.awaitReady(20 * time.Second)
+			time.Sleep(5 * time.Second)
+		}
+		expect := func(when string, kept bool) {
+			t.Helper()
+			for _, n := range nodes {
+				if n.hasExchange("bound") != kept || n.hasExchange("unbound") {
+					t.Errorf("after %s, %s has the bound exchange: %v, and the unbound one: %v", when, n.id(), n.hasExchange("bound"), n.hasExchange("unbound"))
+				}
+			}
+		}
+		c.volatile("bound")
+		c.volatile("unbound")
+		binding := topology.Binding{VHost: "/", Source: "bound", Destination: "q"}
+		apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true, Group: 1}}, topology.Bind{Binding: binding},
+			topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "local", Home: nodes[0].id(), HomeEpoch: nodes[0].epoch}})
+		restart(nodes...)
+		expect("a full restart", true)
+
+		apply(topology.Unbind{Binding: binding})
+		for _, n := range nodes {
+			restart(n)
+		}
+		expect("an unbind and a rolling restart", true)
+		restart(nodes...)
+		expect("another full restart", false)
+		for _, name := range []string{"exchange=bound", "exchange=unbound", "queue=local"} {
+			if n := log.count(name); n != 1 {
+				t.Errorf("the logs have %s %d times, want once", name, n)
 			}
 		}
 	})

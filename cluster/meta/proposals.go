@@ -36,7 +36,15 @@ func (pr *proposer) propose(ctx context.Context, c *pb.MetaCommand) outcome {
 	if err != nil {
 		return outcome{err: err}
 	}
-	return pr.await(ctx, prop)
+	out := pr.await(ctx, prop)
+	for _, c := range out.result.Changes { // only the proposer logs, because other nodes may be replaying the entry
+		if c.Lost && c.Exchange != nil {
+			pr.cfg.Logger.Info("exchange and its bindings deleted after a restart or node failure", "vhost", c.VHost, "exchange", c.Exchange.Name)
+		} else if c.Lost && !c.Queue.Exclusive {
+			pr.cfg.Logger.Info("queue and its bindings deleted after a restart or node failure", "vhost", c.VHost, "queue", c.Queue.Name)
+		}
+	}
+	return out
 }
 
 // await waits for the outcome of a proposal. It abandons the proposal if ctx ends first.

@@ -104,17 +104,19 @@ func faults() []Scenario {
 			ch.Confirms(1)
 			ch.Do(&wire.QueueDeclare{Queue: q})
 		}},
-		{Name: "D8/a transient exchange and its bindings end with the cluster, durable ones stay", Faults: true, Source: "https://www.rabbitmq.com/docs/exchanges", Want: `
+		{Name: "D8/a transient exchange ends with the cluster, unless a durable queue is bound to it", Faults: true, Source: "https://www.rabbitmq.com/docs/exchanges", Want: `
 		c1 connects
 		c1.1 > queue q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
 		c1.1 > exchange.declare exchange=stays type=fanout durable
 		c1.1 < exchange.declare-ok
+		c1.1 > exchange.declare exchange=bound type=fanout
+		c1.1 < exchange.declare-ok
 		c1.1 > exchange.declare exchange=goes type=fanout
 		c1.1 < exchange.declare-ok
 		c1.1 > queue.bind queue=q exchange=stays routing-key=""
 		c1.1 < queue.bind-ok
-		c1.1 > queue.bind queue=q exchange=goes routing-key=""
+		c1.1 > queue.bind queue=q exchange=bound routing-key=""
 		c1.1 < queue.bind-ok
 		all nodes are killed and started again
 		c2 connects
@@ -126,15 +128,16 @@ func faults() []Scenario {
 		c2.1 < basic.get-ok delivery-tag=1 exchange=stays routing-key="" message-count=0 "a"
 		c2.1 > exchange.declare exchange=goes type=direct
 		c2.1 < exchange.declare-ok
-		c2.1 > basic.publish exchange=goes routing-key="" "b"
+		c2.1 > basic.publish exchange=bound routing-key="" "b"
 		c2.1 < confirms 2:ack
 		c2.1 > basic.get queue=q no-ack
-		c2.1 < basic.get-empty`, Run: func(s *S) {
+		c2.1 < basic.get-ok delivery-tag=2 exchange=bound routing-key="" message-count=0 "b"`, Run: func(s *S) {
 			ch := s.Connect(Node(1)).Channel()
-			q, stays, goes := ch.Queue("q", nil), ch.Exchange("stays", "fanout", nil), s.Name("goes")
+			q, stays, bound, goes := ch.Queue("q", nil), ch.Exchange("stays", "fanout", nil), s.Name("bound"), s.Name("goes")
+			ch.Do(&wire.ExchangeDeclare{Exchange: bound, Type: "fanout"})
 			ch.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "fanout"})
 			ch.Do(&wire.QueueBind{Queue: q, Exchange: stays})
-			ch.Do(&wire.QueueBind{Queue: q, Exchange: goes})
+			ch.Do(&wire.QueueBind{Queue: q, Exchange: bound})
 			s.KillAll()
 			again := s.Connect(Node(2)).Channel()
 			again.Confirm()
@@ -142,7 +145,7 @@ func faults() []Scenario {
 			again.Confirms(1)
 			again.GetNoAck(q)
 			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // redeclare with a different type, which succeeds only if the old exchange is gone
-			again.Publish(goes, "", P{}, "b")
+			again.Publish(bound, "", P{}, "b")
 			again.Confirms(1)
 			again.GetNoAck(q)
 		}},
