@@ -61,8 +61,11 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 	if c.Averages() && c.Samples.Count < 1 {
 		return nil
 	}
-	if c.Kind == Capacity {
+	switch c.Kind {
+	case Capacity:
 		c.Of = backlogOf
+	case IdleSince:
+		c.Of = func(uint64, *leader.Figures) float64 { return 1 } // lists all queues for applySamples
 	}
 	engines, groups := r.cfg.Engines(), make(map[uint64]leader.Column)
 	for group, e := range engines { // query the engines outside r.with, so that waiting for them does not block sampling
@@ -97,11 +100,18 @@ func (r *Recorder) applySamples(c *Column, engines map[uint64]*leader.Engine, gr
 		}
 		return
 	}
+	now := time.Now()
 	for group, g := range groups {
-		unknown := c.Kind == Average && r.newRecord(group, r.leads.since(group, engines[group]), []uint64{1}).Averages(0, c.Samples).Value == 0
+		since := r.leads.since(group, engines[group])
+		unknown := c.Kind == Average && r.newRecord(group, since, []uint64{1}).Averages(0, c.Samples).Value == 0
+		if c.Kind == IdleSince {
+			unknown = !Idle(since, now)
+			for i := range g.Values {
+				g.Values[i].Value = float64(since)
+			}
+		}
 		groups[group] = leader.Column{Values: slices.DeleteFunc(g.Values, func(v leader.Value) bool { return unknown || r.queues[v.Queue] != nil })}
 	}
-	now := time.Now()
 	for id, q := range r.queues {
 		g, led := groups[q.group]
 		if v := c.sampled(q, r.second, now); v != 0 && led && r.leads.unchanged(q.group, engines[q.group]) {
@@ -120,8 +130,8 @@ func (c *Column) sampled(q *record, second int64, now time.Time) float64 {
 		return q.Averages(c.Sampled, c.Samples).Value
 	case c.Kind == AverageRate:
 		return q.Averages(c.Sampled, c.Samples).Rate
-	case Idle(q.Changed(), now):
-		return float64(q.Changed())
+	case Idle(q.lastChange(), now):
+		return float64(q.lastChange())
 	}
 	return 0
 }

@@ -71,9 +71,12 @@ type Recorder struct {
 type record struct {
 	stats.History        // uses stats.QueueSchema
 	group         uint64 // the queue's last known group
+	opened        int64  // the queue has not changed after this second, except as the History shows
 	polls         *polls
 	duplicates    *duplicates
 }
+
+func (q *record) lastChange() int64 { return max(q.Changed(), q.opened) }
 
 // query is a request to the Run goroutine, which owns the samples.
 type query struct {
@@ -295,7 +298,7 @@ func (r *Recorder) beginGroup(ctx context.Context, group uint64, g led) (led, er
 }
 
 func (r *Recorder) newRecord(group uint64, since int64, row []uint64) *record {
-	q := &record{group: group}
+	q := &record{group: group, opened: since}
 	q.Open(&r.cfg.Stats.Timeline, since, row)
 	return q
 }
@@ -311,7 +314,7 @@ func (r *Recorder) note(group uint64, g *led, f *leader.Figures, second int64, k
 	if q == nil {
 		before := leader.Figures{Ready: f.Before.Ready, Unacked: f.Before.Unacked, DeadLetters: b.deadLetters, Published: b.published}
 		q = r.newRecord(group, g.since, before.Row())
-		r.queues[f.Queue] = q
+		r.queues[f.Queue], q.opened = q, second // the queue may be new
 	}
 	r.losses.note(group, f, second)
 	q.polls, q.duplicates = q.polls.note(f, second), q.duplicates.note(f)
@@ -339,7 +342,7 @@ func (r *Recorder) restart(second int64) {
 	drop(r.churn, r.machine, r.covered)
 	for _, q := range r.queues {
 		drop(&q.History)
-		q.polls = nil
+		q.polls, q.opened = nil, second
 	}
 	n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { drop(&x.History) })
 	n.VHosts.All(func(_ string, v *stats.VHost) { drop(&v.History, &v.Disk.History, &v.Lengths, &v.Growth) })

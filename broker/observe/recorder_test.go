@@ -109,8 +109,8 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 		if len(ages) != 2 || min(ages[0].Value, ages[1].Value) < float64(began-1) {
 			t.Errorf("ages %v, want those of the queues with messages", ages)
 		}
-		if idle, led := r.Column(ctx, observe.Column{Kind: observe.IdleSince})[1]; !led || len(idle.Values) != 0 {
-			t.Errorf("idle since %v, want none: one queue is busy and the others are unknown", idle)
+		if idle, led := r.Column(ctx, observe.Column{Kind: observe.IdleSince})[1]; !led || len(idle.Values) != 1 || idle.Values[0].Queue != 2 {
+			t.Errorf("idle since %v, want only the unused queue", idle)
 		}
 		totals := r.Totals(ctx, &stats.Ranges{})
 		if len(totals.VHosts) != 1 || totals.VHosts[0].Lengths.Now[0] != 1067 {

@@ -14,7 +14,7 @@ type Queue struct {
 	leader.Figures
 	Sampled stats.Figures // uses stats.QueueSchema
 	Served  float64       // fraction of recent time in which no message waited for a consumer
-	Changed int64         // Unix time of the last known activity
+	Changed int64         // Unix time after which the queue is known to have had no activity
 	Polling *Polling      `json:",omitempty"` // nil unless workers serve the queue with basic.get
 
 	// DuplicatesSinceRemoval counts the duplicates that a queue with unique jobs has dropped under this leader since a message last left it.
@@ -109,14 +109,14 @@ func (r *Recorder) addSamples(to *Queue, group uint64, e *leader.Engine, ranges 
 	to.RecentLosses = r.losses.of(to.Queue)
 	to.Served = r.served(q, backlogOf(0, &to.Figures))
 	if q == nil && !ranges.Any() {
-		to.Sampled.Incomplete = since >= r.second
+		to.Changed, to.Sampled.Incomplete = since, since >= r.second
 		return
 	}
 	row := to.Row()
 	if q == nil { // the queue has not changed since this node became its leader
 		q = r.newRecord(group, since, row)
 	}
-	to.Changed, to.Polling = q.Changed(), q.polls.at(r.second)
+	to.Changed, to.Polling = q.lastChange(), q.polls.at(r.second)
 	to.DuplicatesSinceRemoval = q.duplicates.sinceRemoval(&to.Figures)
 	to.Sampled = q.Figures(stats.QueueSchema, row, r.second, ranges)
 	to.Sampled.Now = nil // the current values are already in Figures
