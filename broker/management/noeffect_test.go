@@ -26,7 +26,7 @@ func TestSettingsWithoutEffectCauseWarnings(t *testing.T) {
 	for request, want := range map[string]string{
 		`PUT /api/parameters/federation-upstream/%2F/f {"value":{"uri":"amqp://u:secret@h"}}`:                           "",
 		`PUT /api/parameters/federation-upstream-set/%2F/f {"value":[]}`:                                                "",
-		`PUT /api/parameters/operator_policy/%2F/p {"value":{"pattern":"","definition":{"ha-mode":"all"}}}`:             spec.NoMirroring,
+		`PUT /api/parameters/operator_policy/%2F/p {"value":{"pattern":"","definition":{"ha-mode":"all"}}}`:             "set replicate_transient = true",
 		`PUT /api/operator-policies/%2F/p {"pattern":"","definition":{"max-in-memory-length":1}}`:                       spec.OneStorageEngine,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"federation-upstream-pattern":"a","max-length":1}}`:        "",
 		`PUT /api/parameters/federation/%2F/local-nodename {"value":"n"}`:                                               "obsolete",

@@ -136,7 +136,7 @@ func parseLimits(f Object, kind string, names ...string) (map[string]int64, stri
 // texts explain to the operator why each one has no effect.
 const (
 	NoSharding       = setting.NoSharding
-	NoMirroring      = setting.NoMirroring
+	NoMirroring      = "durable queues are always replicated, and non-durable queues never are" // a released value; warnings use setting.NoMirroring
 	NoTracer         = "Warren writes no trace files; run warrenctl trace_on, and consume from a queue that is bound to amq.rabbitmq.trace"
 	OneStorageEngine = setting.OneStorageEngine
 )

@@ -5,7 +5,7 @@ import "github.com/warrenmq/warren/broker/level"
 // The reasons that several unused settings share.
 const (
 	NoSharding       = "the sharding plugin is not supported; declare the queues and bind them to the x-modulus-hash exchange"
-	NoMirroring      = "durable queues are always replicated, and non-durable queues never are"
+	NoMirroring      = "durable queues are always replicated; to replicate non-durable queues, set replicate_transient = true on all nodes"
 	OneStorageEngine = "Warren has one storage engine and manages its memory automatically"
 )
 
