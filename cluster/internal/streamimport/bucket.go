@@ -105,12 +105,13 @@ type object struct {
 	streamfile.ID
 	uploader string
 	size     int64 // as listed
-	written  time.Time
+	rank     int   // of overlapping objects, the one with the highest rank is restored
 }
 
 func (o *object) key() string { return o.ObjectKey(o.uploader) }
 
-// objects lists the objects that have messages of the stream. Those before its start are left over from retention.
+// objects lists the distinct objects that have messages of the stream, in descending order of their ends. Those before its start are left
+// over from retention.
 func (b Bucket) objects(ctx context.Context, e *manifest.Entry) (list []*object, err error) {
 	for _, uploader := range slices.Concat([]string{e.Cluster}, e.FormerClusters) {
 		for o, err := range b.Store.List(ctx, streamfile.StreamPrefix(uploader, e.Group, e.Stream)) {
@@ -119,28 +120,60 @@ func (b Bucket) objects(ctx context.Context, e *manifest.Entry) (list []*object,
 			}
 			id, ok := streamfile.ParseObjectKey(uploader, o.Key)
 			if ok && 0 < id.First && id.First <= id.Last && e.First <= id.Last && id.Last <= manifest.MaxSeq {
-				list = append(list, &object{id, uploader, o.Size, o.Modified})
+				list = append(list, &object{ID: id, uploader: uploader, size: o.Size})
 			}
 			if len(list) > maxObjects {
 				return nil, fmt.Errorf("the stream has more than %d objects", maxObjects)
 			}
 		}
 	}
-	return list, nil
+	slices.SortStableFunc(list, func(x, y *object) int {
+		return cmp.Or(cmp.Compare(y.Last, x.Last), cmp.Compare(x.First, y.First), cmp.Compare(x.Checksum, y.Checksum))
+	})
+	return slices.CompactFunc(list, func(x, y *object) bool { return x.ID == y.ID }), nil
 }
 
-// disjoint returns objects that share no offset, in ascending order, and the keys of the others. The newer object wins, because objects
-// overlap only if a salvage has replaced one with its intact parts, or if the cluster has gone back to an earlier state and continued.
-func disjoint(list []*object) (chosen []*object, superseded []string) {
-	slices.SortStableFunc(list, func(x, y *object) int { return cmp.Or(y.written.Compare(x.written), cmp.Compare(y.First, x.First)) })
+// rank ranks the result of Bucket.objects. Objects overlap if a salvage has cut intact parts from one, or if the cluster has gone back to
+// an earlier state and continued. Modification times prove nothing, because copying a bucket changes them.
+func (s *Stream) rank(ctx context.Context, list []*object) error {
+	const corruptWhole, currentCluster, endsInManifest, intactWhole = -1, 1, 2, 3
+	end := s.entry.Last // the stream has an object that ends here, so a single candidate must be that object
+	for i, o := range list {
+		last := i == len(list)-1
+		if o.Last == end && (last || list[i+1].Last < end) && (i == 0 || list[i-1].Last > end) {
+			o.rank, end = endsInManifest, o.First-1
+		} else if o.uploader == s.entry.Cluster {
+			o.rank = currentCluster
+		}
+		if !last && list[i+1].IsPartOf(o.ID) { // an operator may have put an intact copy back
+			trial := &Stream{store: s.store, entry: s.entry}
+			if err := trial.scanOrSkip(ctx, o, o.First, true); err != nil {
+				return err
+			}
+			if o.rank = intactWhole; len(trial.Report.Gaps) > 0 {
+				o.rank = corruptWhole
+			}
+		}
+	}
+	return nil
+}
+
+// disjoint returns objects that share no offset, in ascending order, and the keys of the others. It fails if the ranks do not decide.
+func disjoint(list []*object) (chosen []*object, superseded []string, err error) {
+	var conflicts []string
+	slices.SortStableFunc(list, func(x, y *object) int { return cmp.Compare(y.rank, x.rank) })
 	for _, o := range list { // chosen is descending, so that the usual insertion is at its end
 		at, _ := slices.BinarySearchFunc(chosen, o.Last, func(c *object, last uint64) int { return cmp.Compare(last, c.First) })
 		if at == len(chosen) || chosen[at].Last < o.First {
 			chosen = slices.Insert(chosen, at, o)
-		} else if chosen[at].ID != o.ID {
-			superseded = append(superseded, o.key())
+		} else if superseded = append(superseded, o.key()); chosen[at].rank == o.rank {
+			conflicts = append(conflicts, chosen[at].key()+" and "+o.key())
 		}
 	}
+	if len(conflicts) > 0 {
+		return nil, nil, fmt.Errorf("these objects share offsets, and the bucket does not show which ones the cluster has abandoned: %s; "+
+			"move one of each pair out of the prefix (in the original bucket, the abandoned one is older)", strings.Join(conflicts, ", "))
+	}
 	slices.Reverse(chosen)
-	return chosen, superseded
+	return chosen, superseded, nil
 }

@@ -1,6 +1,7 @@
 package streamimport
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -45,10 +46,17 @@ func newRig(t testing.TB, last uint64, objects int) *rig {
 
 // upload returns the object's key.
 func (r *rig) upload(uploader string, first, last uint64, chunked bool) string {
+	return r.uploadPart(uploader, queue.Segment{First: first, Last: last, Chunked: chunked}, first, last)
+}
+
+// uploadPart uploads a range of a segment, as a salvage does.
+func (r *rig) uploadPart(uploader string, whole queue.Segment, first, last uint64) string {
+	whole.Queue = 7
 	disk, err := streamfile.Open(memfs.New(1), "streams", streamfile.Config{})
 	must(r, err)
-	w, err := disk.CreateFor(1, &queue.Segment{Queue: 7, First: first, Chunked: chunked})
+	w, err := disk.CreateFor(1, &whole)
 	must(r, err)
+	w.SkipTo(first)
 	body := make([]byte, r.bodyBytes)
 	for seq := first; seq <= last; seq++ {
 		binary.BigEndian.PutUint64(body, seq)
@@ -147,9 +155,9 @@ func TestOnlyTheStreamsOwnMessagesAreImported(t *testing.T) {
 		r.upload("cluster", 1, 10, true) // awaits its deletion
 		r.upload("former", 11, 20, true)
 		r.upload("cluster", 11, 20, true)
-		abandoned := r.upload("cluster", 21, 35, true)
-		time.Sleep(time.Second)
 		r.upload("cluster", 21, 30, true)
+		time.Sleep(time.Second)
+		abandoned := r.upload("former", 21, 35, true)
 		r.upload("cluster", epochSeqs+1, epochSeqs+5, true)
 		r.upload("cluster", epochSeqs+6, epochSeqs+8, true) // newer than the manifest
 		s := r.scan()
@@ -158,6 +166,76 @@ func TestOnlyTheStreamsOwnMessagesAreImported(t *testing.T) {
 			t.Errorf("the superseded objects are %q", s.Report.Superseded)
 		}
 	})
+}
+
+// Copying a bucket can leave its objects with any modification times.
+func TestModificationTimesDoNotChooseAmongOverlappingObjects(t *testing.T) {
+	type upload struct {
+		uploader    string
+		first, last uint64
+		fate        string // "superseded", "corrupt" (and superseded), "conflict", or "" if the object is restored
+		of          queue.Segment
+	}
+	whole, rewritten := queue.Segment{First: 11, Last: 20}, queue.Segment{First: 11, Last: 20, Newest: 1}
+	for _, tt := range []struct {
+		name    string
+		last    uint64 // in the manifest
+		uploads []upload
+		gaps    string
+	}{
+		{"the manifest ends in one history", 30, []upload{
+			{first: 11, last: 18}, {first: 19, last: 30}, {first: 11, last: 20, fate: "superseded"}, {first: 21, last: 35, fate: "superseded"}}, "[]"},
+		{"the manifest ends in the longer history", 35, []upload{{first: 11, last: 35}, {first: 11, last: 30, fate: "superseded"}}, "[]"},
+		{"a forced recovery has changed the cluster ID", 20, []upload{
+			{first: 11, last: 20}, {uploader: "former", first: 11, last: 20, of: rewritten, fate: "superseded"}}, "[]"},
+		{"a salvage has cut up a corrupt object", 30, []upload{
+			{first: 11, last: 20, fate: "corrupt"}, {first: 11, last: 13, of: whole}, {first: 17, last: 19, of: whole}, {first: 21, last: 30}},
+			"[missing 13-15 missing 19-19]"},
+		{"a salvaged object is intact again", 30, []upload{
+			{first: 11, last: 20}, {first: 11, last: 13, of: whole, fate: "superseded"}, {first: 17, last: 20, of: whole, fate: "superseded"},
+			{first: 21, last: 30}}, "[]"},
+		{"two histories have the same ranges", 20, []upload{
+			{first: 11, last: 20, fate: "conflict"}, {first: 11, last: 20, of: rewritten, fate: "conflict"}}, ""},
+		{"two histories are newer than the manifest", 10, []upload{
+			{first: 11, last: 20, fate: "conflict"}, {first: 11, last: 25, fate: "conflict"}}, ""},
+		{"two histories end before a jump", epochSeqs + 5, []upload{
+			{first: 11, last: 20, fate: "conflict"}, {first: 11, last: 25, fate: "conflict"}, {first: epochSeqs + 1, last: epochSeqs + 5}}, ""},
+	} {
+		for _, order := range []string{"forward", "backward"} {
+			slices.Reverse(tt.uploads)
+			t.Run(tt.name+"/"+order, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					r := newRig(t, tt.last, 0)
+					r.upload("former", 1, 10, true)
+					keys := make(map[string][]string)
+					for _, u := range tt.uploads {
+						time.Sleep(time.Second)
+						segment := queue.Segment{First: cmp.Or(u.of.First, u.first), Last: cmp.Or(u.of.Last, u.last), Newest: u.of.Newest, Chunked: true}
+						key := r.uploadPart(cmp.Or(u.uploader, "cluster"), segment, u.first, u.last)
+						if u.fate == "corrupt" {
+							r.flip(key, 10)
+							u.fate = "superseded"
+						}
+						keys[u.fate] = append(keys[u.fate], key)
+					}
+					if conflict := keys["conflict"]; conflict != nil {
+						_, err := Bucket{Store: r.store}.Scan(t.Context(), r.entry, func(int64, int64) {})
+						if err == nil || !strings.Contains(err.Error(), conflict[0]) || !strings.Contains(err.Error(), conflict[1]) {
+							t.Fatalf("got %v, want a refusal that names %q", err, conflict)
+						}
+						must(t, r.store.Delete(t.Context(), conflict[0])) // the remedy
+						r.scan()
+						return
+					}
+					s := r.scan()
+					r.expect(s, tt.gaps, [2]uint64{0, tt.last - 1})
+					if got, want := slices.Sorted(slices.Values(s.Report.Superseded)), slices.Sorted(slices.Values(keys["superseded"])); !slices.Equal(got, want) {
+						t.Errorf("the superseded objects are %q, want %q", got, want)
+					}
+				})
+			})
+		}
+	}
 }
 
 // A restore continues by position, so a backup must have the messages of its scan or fail, and other messages need another ID.

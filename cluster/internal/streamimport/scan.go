@@ -31,15 +31,21 @@ type piece struct {
 	first, last uint64
 }
 
-// Scan reads and verifies all objects of a stream. It fails only if the store does, so that a second attempt can get the same result.
-// progress is called with the bytes that have been read, and their total.
+// Scan reads and verifies all objects of a stream. It fails only if the store does or the history is ambiguous, so that a second
+// attempt can get the same result. progress is called with the bytes that have been read, and their total.
 func (b Bucket) Scan(ctx context.Context, e manifest.Entry, progress func(done, all int64)) (*Stream, error) {
 	listed, err := b.objects(ctx, &e)
 	if err != nil {
 		return nil, err
 	}
-	objects, superseded := disjoint(listed)
 	s := &Stream{store: b.Store, entry: e, last: e.Last}
+	if err := s.rank(ctx, listed); err != nil {
+		return nil, err
+	}
+	objects, superseded, err := disjoint(listed)
+	if err != nil {
+		return nil, err
+	}
 	s.Report = manifest.Report{Objects: len(objects), Gaps: []manifest.Gap{}, Jumps: []manifest.Jump{}, Superseded: append([]string{}, superseded...)}
 	var done, all int64
 	for _, o := range listed {

@@ -28,7 +28,7 @@ type Report struct {
 	// Jumps lists where the offsets jump by a recovery epoch. An object that is missing there shows only in the number of objects.
 	Jumps  []Jump    `json:"jumps"`
 	Oldest time.Time `json:"-"` // the earliest timestamp of the intact messages
-	// Superseded has the keys of the objects that are ignored, because a newer one has some of the same offsets.
+	// Superseded has the keys of the objects that are ignored, because another one has replaced some of their offsets.
 	Superseded []string `json:"superseded_objects"`
 }
 

@@ -52,7 +52,7 @@ func (o *Outcome) Describe(dryRun bool) (text string, details []string) {
 	}
 	details = slices.Concat(xslices.Map(o.Gaps, manifest.Gap.String), xslices.Map(o.Jumps, manifest.Jump.String))
 	for _, key := range o.Superseded {
-		details = append(details, key+" is ignored, because a newer object has some of its offsets")
+		details = append(details, key+" is ignored, because another object has replaced some of its offsets")
 	}
 	return text, details
 }
