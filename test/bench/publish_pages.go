@@ -89,9 +89,11 @@ func (r *Report) readmeTable() string {
 	}
 	rabbitMQ, _ := r.broker(IDRabbitMQ)
 	version, _, _ := strings.Cut(rabbitMQ.Version, " ")
+	warren, _ := r.broker(IDWarren)
+	release, _, _ := strings.Cut(warren.Version, "+")
 	return fmt.Sprintf("%s\nA ratio above 1x means that Warren is better than RabbitMQ %s. A range that includes 1x is a tie.\n"+
-		"Three nodes and the clients shared %d CPU cores.\n",
-		markdownTable(lines, 1), version, r.Machine.Cores)
+		"Three nodes of Warren %s and the clients shared %d CPU cores.\n",
+		markdownTable(lines, 1), version, release, r.Machine.Cores)
 }
 
 // slowerTable lists the workloads in which another broker beats Warren. Against RabbitMQ's replicated queues and streams, it compares
