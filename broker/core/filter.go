@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
@@ -179,7 +180,11 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 			}
 			continue
 		}
-		discarded = unacked.AppendSeq(discarded, ds[i].Seq)
+		if xdeath.WasMovedTo(&ds[i].Message, k.Queue.Name) { // it may be the last copy, so it is dead-lettered again
+			k.sub.Settle(leader.Reject, []queue.Range{{First: ds[i].Seq, Last: ds[i].Seq}})
+		} else {
+			discarded = unacked.AppendSeq(discarded, ds[i].Seq)
+		}
 		bytes += ds[i].Cost()
 	}
 	skipped := len(ds) - len(selected)
@@ -196,7 +201,9 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 		selected[i].Message.Detach(nil)
 	}
 	k.Memory.Release(bytes)
-	k.sub.Settle(leader.Skip, unacked.Normalize(discarded))
+	if len(discarded) > 0 {
+		k.sub.Settle(leader.Skip, unacked.Normalize(discarded))
+	}
 	if k.NoAck && !k.ExplicitCredit { // message credit is unlimited, so refund only the bytes
 		k.sub.Credit(0, bytes)
 	} else {
