@@ -5,6 +5,7 @@
 package tlsfiles
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -72,10 +73,7 @@ func ParseVersions(names []string) (v Versions, err error) {
 		if !ok {
 			return Versions{}, fmt.Errorf("unsupported TLS version %q; use tlsv1.2 or tlsv1.3", name)
 		}
-		if v.Oldest == 0 || id < v.Oldest {
-			v.Oldest = id
-		}
-		v.Newest = max(v.Newest, id)
+		v.Oldest, v.Newest = min(cmp.Or(v.Oldest, id), id), max(v.Newest, id)
 	}
 	return v, nil
 }

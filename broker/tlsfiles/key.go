@@ -2,6 +2,7 @@ package tlsfiles
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/des"
@@ -21,12 +22,9 @@ import (
 
 // pair loads the certificate and its private key. The key may be encrypted.
 func (f *Files) pair() (tls.Certificate, error) {
-	cert, err := ReadText(f.Cert)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
+	cert, certErr := ReadText(f.Cert)
 	key, err := ReadText(f.Key)
-	if err != nil {
+	if err = cmp.Or(certErr, err); err != nil {
 		return tls.Certificate{}, err
 	}
 	if f.Password != "" {

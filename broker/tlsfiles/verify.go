@@ -1,6 +1,7 @@
 package tlsfiles
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -62,10 +63,7 @@ func (p PeerCheck) Verify(state tls.ConnectionState) (err error) {
 
 // checkDepth rejects a certificate with too many intermediate CAs.
 func checkDepth(chains [][]*x509.Certificate, limit *int) error {
-	depth := defaultDepth
-	if limit != nil {
-		depth = *limit
-	}
+	depth := *cmp.Or(limit, new(defaultDepth))
 	// Subtract the leaf and the root to count the intermediate CAs.
 	if slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 const (
@@ -91,10 +92,5 @@ func mayIssue(ca *x509.Certificate, host string) bool {
 
 // lowerASCII differs from strings.ToLower, which turns some other letters into ASCII ones.
 func lowerASCII(s string) string {
-	return strings.Map(func(r rune) rune {
-		if 'A' <= r && r <= 'Z' {
-			return r + 'a' - 'A'
-		}
-		return r
-	}, s)
+	return strings.ToLowerSpecial(unicode.SpecialCase{{Lo: unicode.MaxASCII + 1, Hi: unicode.MaxRune}}, s)
 }
