@@ -69,6 +69,6 @@ func (c Client) load(lists *certs.Lists) (*loaded, error) {
 	if own != nil {
 		config.Certificates = []tls.Certificate{*material.Pair}
 	}
-	lists.ForgetRefusals()
+	lists.SetCAs(check.Authorities.CAs())
 	return &loaded{material, config, check}, nil
 }

@@ -221,7 +221,7 @@ func TestListsOfSeveralKeysWithOneName(t *testing.T) {
 				if check == certs.CheckBestEffort && refusal != revoked {
 					refusal = ""
 				}
-				if refusal == namesake {
+				if tc.strict == namesake {
 					finding = namesake
 				}
 				own.ClientCerts, own.Revocation = tlsfiles.RequireClientCerts, certs.Revocation{Check: check, Dirs: dir}

@@ -76,6 +76,6 @@ func (f *Files) load(previous *loaded, lists *certs.Lists) (*loaded, error) {
 	material := certs.NewMaterial(&pair, check.Authorities.CAs(), verifies)
 	config.Certificates, config.SessionTicketsDisabled = []tls.Certificate{*material.Pair}, f.NoSessionTickets
 	config.VerifyConnection = check.Verify // it also runs for resumed sessions
-	lists.ForgetRefusals()
+	lists.SetCAs(check.Authorities.CAs())
 	return &loaded{material, config, check}, err
 }

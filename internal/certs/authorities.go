@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -19,15 +20,17 @@ type CAs struct {
 	All  []*x509.Certificate
 	Pool *x509.CertPool
 
-	used []atomic.Bool // by index in All
+	byName map[string][]*x509.Certificate
+	used   []atomic.Bool // by index in All
 }
 
 // ParseCAs parses PEM text. It skips invalid certificates, and returns nil if none is valid.
 func ParseCAs(text []byte) *CAs {
-	c := &CAs{Pool: x509.NewCertPool()}
+	c := &CAs{Pool: x509.NewCertPool(), byName: make(map[string][]*x509.Certificate)}
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" {
-			c.All = append(c.All, cert)
+			name := issuerKey(cert.Subject)
+			c.All, c.byName[name] = append(c.All, cert), append(c.byName[name], cert)
 			c.Pool.AddCert(cert)
 		}
 	}
@@ -62,9 +65,9 @@ func (c *CAs) Complete(pair tls.Certificate) tls.Certificate {
 	return pair
 }
 
-// issuers returns the chain above cert, as far as the file has it.
+// issuers returns the chain above cert, as far as the file has it. cert may be nil.
 func (c *CAs) issuers(cert *x509.Certificate) (chain []*x509.Certificate) {
-	for !bytes.Equal(cert.RawSubject, cert.RawIssuer) {
+	for cert != nil && !bytes.Equal(cert.RawSubject, cert.RawIssuer) {
 		var best *x509.Certificate
 		for _, ca := range c.All {
 			if bytes.Equal(ca.RawSubject, cert.RawIssuer) && !slices.ContainsFunc(chain, ca.Equal) && (best == nil || outlasts(ca, best)) &&
@@ -72,10 +75,9 @@ func (c *CAs) issuers(cert *x509.Certificate) (chain []*x509.Certificate) {
 				best = ca
 			}
 		}
-		if best == nil {
-			break
+		if cert = best; cert != nil {
+			chain = append(chain, cert)
 		}
-		chain, cert = append(chain, best), best
 	}
 	return chain
 }
@@ -96,17 +98,17 @@ type otherKey struct {
 	relation relation
 }
 
+// named returns the certificates whose subject has the given issuerKey.
+func (c *CAs) named(key string) []*x509.Certificate { return cmp.Or(c, new(CAs)).byName[key] }
+
 // otherKeys returns the file's valid certificates that have the name of ca, whose chain ends at anchor. Unrelated CAs can share a name, and
 // their serial numbers mean different certificates.
 func (c *CAs) otherKeys(ca, anchor *x509.Certificate) (keys []otherKey) {
-	if c == nil {
-		return nil
-	}
 	chainOf := func(cert *x509.Certificate) []*x509.Certificate { return slices.Insert(c.issuers(cert), 0, cert) }
 	last := func(chain []*x509.Certificate) *x509.Certificate { return chain[len(chain)-1] }
 	now := time.Now()
-	for _, other := range c.All {
-		if issuerKey(other.Subject) != issuerKey(ca.Subject) || other.Equal(ca) || now.Before(other.NotBefore) || now.After(other.NotAfter) {
+	for _, other := range c.named(issuerKey(ca.Subject)) {
+		if other.Equal(ca) || now.Before(other.NotBefore) || now.After(other.NotAfter) {
 			continue
 		}
 		key := otherKey{chainOf(other), unrelated}

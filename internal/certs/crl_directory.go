@@ -3,7 +3,6 @@ package certs
 import (
 	"bytes"
 	"crypto/sha256"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,7 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
+	"time"
 )
 
 // listFileBytesMax is enough for about a million revoked certificates.
@@ -23,9 +22,8 @@ var listNames = regexp.MustCompile(`(?i)\.(crl|r\d+)$|crl\.(pem|der)$`)
 
 // directories holds the revocation lists of some directories.
 type directories struct {
-	byFile   map[string]listFile
-	byIssuer map[string][]*list
-	items    []Item
+	byFile map[string]listFile
+	all    []*list // by file name
 }
 
 type listFile struct {
@@ -33,12 +31,10 @@ type listFile struct {
 	lists  []*list
 }
 
-func issuerKey(name pkix.Name) string { return strings.ToLower(name.String()) }
-
 // readDirectories keeps the previous lists of each file that fails, and takes all others. One bad file therefore neither undoes a
 // revocation nor holds up a new one.
 func readDirectories(dirs []string, previous map[string]listFile) (_ *directories, errs error) {
-	d := &directories{byFile: make(map[string]listFile), byIssuer: make(map[string][]*list)}
+	d := &directories{byFile: make(map[string]listFile)}
 	for _, dir := range dirs {
 		paths, err := filesIn(dir)
 		if err != nil {
@@ -54,7 +50,9 @@ func readDirectories(dirs []string, previous map[string]listFile) (_ *directorie
 			d.byFile[path], errs = file, errors.Join(errs, err)
 		}
 	}
-	d.index()
+	for _, path := range slices.Sorted(maps.Keys(d.byFile)) {
+		d.all = append(d.all, d.byFile[path].lists...)
+	}
 	return d, errs
 }
 
@@ -71,32 +69,43 @@ func readListFile(path string, previous listFile) (listFile, error) {
 	if file.digest == previous.digest {
 		return previous, nil
 	}
-	if file.lists, err = parseLists(text); err != nil && (expected || bytes.Contains(text, []byte(pemListHeader))) {
+	if file.lists, err = parseLists(path, text); err != nil && (expected || bytes.Contains(text, []byte(pemListHeader))) {
 		return previous, fmt.Errorf("%s is not a revocation list in PEM or DER format: %w", path, err)
 	}
 	return file, nil
 }
 
-// index fills in byIssuer and items. Of the lists that replace each other, only the one that lasts longest becomes an item.
-func (d *directories) index() {
-	positions := make(map[[3]string]int)
-	for _, path := range slices.Sorted(maps.Keys(d.byFile)) {
-		for _, l := range d.byFile[path].lists {
-			issuer := issuerKey(l.Issuer)
-			d.byIssuer[issuer] = append(d.byIssuer[issuer], l)
-			if l.partial || l.NextUpdate.IsZero() {
-				continue
-			}
-			item := Item{Kind: RevocationList, File: path, Subject: l.Issuer.String(), NotBefore: l.ThisUpdate, NotAfter: l.NextUpdate}
-			key := [3]string{issuer, string(l.AuthorityKeyId), l.scopeID}
-			if i, found := positions[key]; !found {
-				positions[key], d.items = len(d.items), append(d.items, item)
-			} else if item.NotAfter.After(d.items[i].NotAfter) {
-				d.items[i] = item
-			}
+// Items implements Contents. Of each series, it has the complete list that lasts longest, and a delta list if that is the last one.
+func (d directories) Items(Files) (items []Item) {
+	for _, l := range d.all {
+		if !l.unusable && !l.NextUpdate.IsZero() && !d.inSeries(l, func(other *list) bool {
+			outlasts := other.NextUpdate.After(l.NextUpdate) || (other.NextUpdate.Equal(l.NextUpdate) && other.file < l.file)
+			return (l.base == nil && other.base == nil && outlasts) || (l.base != nil && other.follows(l))
+		}) {
+			items = append(items, Item{Kind: RevocationList, File: l.file, Subject: l.Issuer.String(), NotBefore: l.ThisUpdate, NotAfter: l.NextUpdate})
 		}
 	}
+	return items
 }
 
-// Items implements Contents.
-func (d directories) Items(Files) []Item { return d.items }
+// inSeries reports whether a usable list of the series of l matches.
+func (d *directories) inSeries(l *list, matches func(*list) bool) bool {
+	return slices.ContainsFunc(d.all, func(other *list) bool { return other.series == l.series && !other.unusable && matches(other) })
+}
+
+// continued reports whether l has a later list that matches, is valid now and has the same signer. A CA can sign lists ahead of time.
+func (d *directories) continued(l *list, matches func(*list) bool) bool {
+	return d.inSeries(l, func(later *list) bool {
+		return later.follows(l) && matches(later) && !later.expired() && !time.Now().Before(later.ThisUpdate) && later.checkSigner(l.signer.Load()) == nil
+	})
+}
+
+// releases reports whether the hold that the verified list l has on a serial number has ended. Of the delta lists, only the last counts.
+// In an indirect list, the entry could be another CA's.
+func (d *directories) releases(l *list, serial string) bool {
+	return d.continued(l, func(later *list) bool {
+		replaces := later.base == nil || later.reaches(l.base)
+		return replaces || (later.reaches(l.Number) && later.serials[serial] == released && !later.scope.Indirect &&
+			!d.inSeries(later, func(last *list) bool { return last.follows(later) }))
+	})
+}

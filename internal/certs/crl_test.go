@@ -7,6 +7,7 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"math/big"
+	"slices"
 	"testing"
 	"time"
 )
@@ -29,12 +30,12 @@ func version1(tb testing.TB) ([]byte, *x509.Certificate) {
 
 func TestVersion1ListsAreRead(t *testing.T) {
 	der, ca := version1(t)
-	l, err := parseList(der)
+	l, err := parseList("file", der)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, revoked := l.revoked["7"]; !revoked || l.checkSigner(ca) != nil {
-		t.Errorf("revoked: %v, signature: %v", l.revoked, l.checkSigner(ca))
+	if l.serials["7"] != revoked || l.checkSigner(ca) != nil {
+		t.Errorf("revoked: %v, signature: %v", l.serials, l.checkSigner(ca))
 	}
 }
 
@@ -42,15 +43,32 @@ func FuzzParseLists(f *testing.F) {
 	der, ca := version1(f)
 	f.Add(der)
 	f.Add(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der}))
+	pki := newPKI(pkiKinds[0], scopeKinds[1])
+	for _, s := range scopeKinds {
+		f.Add(slices.Concat(pki.lists(s, history{lists: []edition{{number: 1, reason: hold}, {number: 2, base: 1, reason: remove}}})...))
+		f.Add(pki.signer.list(edition{number: 2, base: 1, reason: hold}, s.scopes[0], pki.subject.Certificate))
+	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		lists, err := parseLists(text)
+		lists, err := parseLists("file", text)
 		if (err == nil) == (len(lists) == 0) {
 			t.Fatalf("got %d lists and the error %v", len(lists), err)
 		}
+		d := &directories{all: lists}
+		d.Items(Files{})
 		for _, l := range lists {
-			if _, revoked := l.revoked["7"]; !revoked && l.checkSigner(ca) == nil {
+			if l.serials["7"] != revoked && l.checkSigner(ca) == nil {
 				t.Fatal("a changed list has a valid signature")
 			}
+			if reasons := l.coverage(pki.subject.Certificate); reasons&^allReasons != 0 || (reasons != 0 && (l.unusable || l.base != nil)) {
+				t.Fatalf("the list %+v covers the reasons %x", l, reasons)
+			}
+			if l.follows(l) {
+				t.Fatal("a list follows itself")
+			}
+			new(Lists).whyUnused(d, l)
+		}
+		if v := d.check(issuance{cert: pki.subject.Certificate, issuer: ca}); v.covered || v.revoked {
+			t.Fatalf("lists without the issuer's signature decide the status: %+v", v)
 		}
 	})
 }

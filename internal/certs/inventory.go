@@ -6,7 +6,7 @@
 //
 // # Locks
 //
-// No lock is taken under Inventory.mu or missingLists.mu. Source.loading is held while files are read, so Status never takes it.
+// No lock is taken under Inventory.mu or Lists.mu. Source.loading is held while files are read, so Status never takes it.
 package certs
 
 import (
@@ -111,7 +111,7 @@ func (v *Inventory) Status() (all []Status) {
 	}
 	order := func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Use, b.Use), cmp.Compare(a.Name(), b.Name()), cmp.Compare(a.CA, b.CA), cmp.Compare(a.Error, b.Error),
-			slices.Compare(a.Missing, b.Missing))
+			slices.Compare(a.Missing, b.Missing), slices.Compare(a.Unused, b.Unused))
 	}
 	slices.SortFunc(all, order)
 	return slices.CompactFunc(all, func(a, b Status) bool { return order(a, b) == 0 && slices.Equal(a.Items, b.Items) })

@@ -29,10 +29,7 @@ func NewMaterial(pair *tls.Certificate, cas *CAs, verifies bool) Material {
 	if cas == nil {
 		return m
 	}
-	var issuers []*x509.Certificate
-	if top != nil {
-		issuers = cas.issuers(top)
-	}
+	issuers := cas.issuers(top)
 	for _, ca := range cas.All {
 		item := itemOf(Authority, "", ca)
 		item.Idle = !slices.Contains(issuers, ca) && (!verifies || len(cas.All) > bundleSize || cas.reissued(ca))

@@ -6,8 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // CRLCheck is RabbitMQ's option crl_check.
@@ -30,17 +35,24 @@ type Revocation struct {
 // Lists checks certificates against revocation lists. They are reloaded apart from the certificates, so that a failed renewal does not
 // hold up a revocation. A nil Lists accepts every certificate.
 type Lists struct {
-	check   CRLCheck
-	source  *Source[directories]
-	missing missingLists
+	check  CRLCheck
+	source *Source[directories]
+
+	// The CA file does not show which lists are needed, because peers can send intermediate CAs, and some of its CAs may have no peers.
+	mu      sync.Mutex
+	cas     *CAs
+	used    map[string]bool // the issuers whose lists were applied to a peer; nil until the first peer
+	unknown []verdict       // one for each CA without a usable list
 }
+
+const missingListsMax = 20 // limits Lists.unknown
 
 const noLists = "there is no revocation list, so every peer's certificate is refused"
 
 // Open reads the lists. It returns nil if the check is off.
 func (r Revocation) Open(logger *slog.Logger) (l *Lists, err error) {
 	if r.Check != CheckNone {
-		l = &Lists{check: r.Check, missing: missingLists{optional: r.Check == CheckBestEffort}}
+		l = &Lists{check: r.Check}
 		load := func(previous *directories) (*directories, error) { return r.load(previous, logger) }
 		if l.source, err = Open(Files{Dirs: strings.Split(r.Dirs, "\n")}, logger, load); err != nil {
 			return nil, fmt.Errorf("TLS: read the revocation lists in crl_sources: %w", err)
@@ -76,24 +88,71 @@ func (l *Lists) Status() []Status {
 		return nil
 	}
 	status, d := l.source.Status(), l.source.last.Load().contents
-	if status[0].Missing = l.missing.from(d); d.refusesAll(l.check) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, v := range l.unknown {
+		if v.lists != d {
+			l.unknown[i] = d.check(v.issuance)
+		}
+	}
+	l.unknown = xslices.Filter(l.unknown, l.reports)
+	if status[0].Missing = xslices.Map(l.unknown, verdict.problem); d.refusesAll(l.check) {
 		status[0].Missing = []string{noLists}
+	}
+	for _, list := range d.all {
+		if reason := l.whyUnused(d, list); reason != "" {
+			status[0].Unused = append(status[0].Unused, fmt.Sprintf("the revocation list of %q in %s %s", list.Issuer, list.file, reason))
+		}
 	}
 	return status
 }
 
-// ForgetRefusals stops reporting missing lists until a peer is refused again. Call it when the trusted CAs may have changed.
-func (l *Lists) ForgetRefusals() {
+// whyUnused says why a list lacks its intended effect, or returns "". Once its issuer has a peer, that peer's verdict covers
+// the signature. An issuer that the CA file lacks can be a peer's intermediate CA, so it is not reported before the first peer.
+func (l *Lists) whyUnused(d *directories, of *list) string {
+	switch cas := l.cas.named(of.series.issuer); {
+	case of.unusable:
+		return "has an unknown critical extension, or is for attribute certificates, so it can only revoke; replace it"
+	case of.scope.Indirect:
+		return "is an indirect list, which applies only to its own CA's certificates; use a direct list from each CA"
+	case of.base != nil && !d.inSeries(of, func(other *list) bool { return other.base == nil && of.reaches(other.Number) }):
+		return fmt.Sprintf("is a delta list; add the complete list with the same scope and key, and the number %d or later", of.base)
+	case l.used[of.series.issuer], len(cas) == 0 && l.used == nil, slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return of.checkSigner(ca) == nil }):
+		return ""
+	}
+	return "is not signed by a CA of cacertfile or of a peer that may sign lists; add its signer's certificate to cacertfile, or remove the list"
+}
+
+// SetCAs takes a new version of the CA file, and stops reporting missing lists until a peer is refused again.
+func (l *Lists) SetCAs(cas *CAs) {
 	if l != nil {
-		l.missing.clear()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.cas, l.used, l.unknown = cas, nil, nil
+	}
+}
+
+// reports leaves out an expired list, which is reported as an Item, and for best_effort a CA without any list.
+func (l *Lists) reports(v verdict) bool {
+	return v.unverified || (!v.covered && !v.revoked && !v.expired && (v.listIssuer != "" || l.check != CheckBestEffort))
+}
+
+// record remembers what Status needs of a peer. An unverified list may hide a revocation, so it counts even if the status is known.
+func (l *Lists) record(verdicts []verdict, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, v := range verdicts {
+		xmaps.Put(&l.used, v.listIssuer, true)
+		if l.reports(v) && (v.unverified || !known) && len(l.unknown) < missingListsMax &&
+			!slices.ContainsFunc(l.unknown, func(other verdict) bool { return other.issuer.Equal(v.issuer) }) {
+			l.unknown = append(l.unknown, v)
+		}
 	}
 }
 
 func (d *directories) refusesAll(check CRLCheck) bool {
-	return len(d.byIssuer) == 0 && check != CheckBestEffort
+	return len(d.all) == 0 && check != CheckBestEffort
 }
-
-var errRevoked = errors.New("is revoked")
 
 // Check takes the verified chains of a peer, and the CA file. No chain may have a revoked certificate, and the status of one must be known.
 func (l *Lists) Check(chains [][]*x509.Certificate, cas *CAs) (unknown error) {
@@ -101,7 +160,7 @@ func (l *Lists) Check(chains [][]*x509.Certificate, cas *CAs) (unknown error) {
 		return nil
 	}
 	d, accepted := l.source.Current(), false
-	var problems []error
+	var verdicts []verdict
 	for _, chain := range chains {
 		anchor := chain[len(chain)-1]
 		if len(chain) == 1 { // the peer's own certificate is trusted, so only a list that it has signed can be verified
@@ -112,32 +171,36 @@ func (l *Lists) Check(chains [][]*x509.Certificate, cas *CAs) (unknown error) {
 		}
 		known := true
 		for i, issuer := range chain[1:] {
-			err := d.check(issuance{chain[i], issuer, anchor, cas})
-			u, is := errors.AsType[*unknownStatus](err)
-			if !is {
-				if err != nil {
-					return err
-				}
-				continue
+			v := d.check(issuance{chain[i], issuer, anchor, cas})
+			if v.revoked {
+				return fmt.Errorf("the certificate %q with serial number %X is revoked by %s", v.cert.Subject, v.cert.SerialNumber, v.reason)
 			}
-			if u.unverified { // it may hide a revocation, so report it even if the peer is accepted
-				l.missing.add(u)
-			}
-			if !u.covered {
-				known, unknown, problems = false, u, append(problems, u)
+			if verdicts = append(verdicts, v); !v.covered {
+				known, unknown = false, fmt.Errorf("cannot tell whether the certificate %q was revoked: %s", v.cert.Subject, v.problem())
 			}
 		}
 		accepted = accepted || known
 	}
-	if accepted {
+	if l.record(verdicts, accepted); accepted || l.check == CheckBestEffort {
 		return nil
 	}
-	if l.check == CheckBestEffort {
-		l.missing.add(problems...)
-		return nil
-	}
-	l.missing.add(unknown)
 	return unknown
+}
+
+// verdict is what the lists say about a certificate.
+type verdict struct {
+	issuance
+	lists      *directories
+	listIssuer string // the issuerKey of its CA; "" if that has no list
+	reason     string // why its status is unknown, or the file that revokes it
+	revoked    bool
+	covered    bool // current lists cover it, and no unverified list names it, so it is accepted
+	expired    bool // an expired list covers it
+	unverified bool // a list has the issuer's name, but an unknown signer
+}
+
+func (v verdict) problem() string {
+	return fmt.Sprintf("the revocation list of %q %s", v.cert.Issuer, v.reason)
 }
 
 // issuance is one link of a verified chain.
@@ -167,42 +230,38 @@ func (d *directories) signerOf(l *list, of issuance) (closest relation, err erro
 
 func (d *directories) revokesAny(chain []*x509.Certificate) bool {
 	for i, issuer := range chain[1:] {
-		if errors.Is(d.check(issuance{cert: chain[i], issuer: issuer}), errRevoked) {
+		if d.check(issuance{cert: chain[i], issuer: issuer}).revoked {
 			return true
 		}
 	}
 	return false
 }
 
-// check returns nil if a current list shows that the certificate is not revoked, and the signers of all lists are known. An expired list
-// still revokes, and so does a namesake's.
-func (d *directories) check(of issuance) error {
-	u := unknownStatus{issuance: of, reason: "is not in crl_sources; add it"}
-	cert, known, suspected, unverified := of.cert, false, false, ""
-	for _, l := range d.byIssuer[issuerKey(cert.Issuer)] {
-		_, revoked := l.revoked[cert.SerialNumber.Text(16)]
+// check follows RFC 5280, section 6.3.3. Only a hold can end, so a list that is expired, replaced, out of scope or a namesake's still revokes.
+func (d *directories) check(of issuance) verdict {
+	v, issuer, serial := verdict{issuance: of, lists: d}, issuerKey(of.cert.Issuer), of.cert.SerialNumber.Text(16)
+	reasons, suspected, unverified := uint16(0), false, ""
+	for _, l := range xslices.Filter(d.all, func(l *list) bool { return l.series.issuer == issuer }) {
+		v.listIssuer = issuer
+		listed, coverage := l.serials[serial], l.coverage(of.cert)
 		switch signer, err := d.signerOf(l, of); {
 		case signer == unknownKey:
-			suspected, unverified = suspected || revoked, fmt.Sprintf("from %s has no valid signature of that CA (%v); "+
+			suspected, unverified = suspected || listed >= held, fmt.Sprintf("from %s has no valid signature of that CA (%v); "+
 				"add a current certificate of its signer to cacertfile, or remove the list if it is obsolete", l.ThisUpdate.UTC().Format(time.RFC3339), err)
 		case signer == unrelated:
-			u.ignored, u.reason = true, "has no valid signature of that CA, because its signer is revoked or has another root CA; replace it"
-		case revoked:
-			return fmt.Errorf("the certificate %q with serial number %X %w", cert.Subject, cert.SerialNumber, errRevoked)
+			v.reason = "has no valid signature of that CA, because its signer is revoked or has another root CA; replace it"
+		case listed == revoked || (listed == held && !d.releases(l, serial)):
+			return verdict{issuance: of, revoked: true, reason: l.file}
 		case signer == namesake:
-			u.reason = "comes from another root CA of the same name, so it can only revoke; add a list that is signed with the certificate's own CA key"
-		case !l.covers(cert):
-			u.reason = "does not cover it; add the CA's complete list"
-		case !l.NextUpdate.IsZero() && time.Now().After(l.NextUpdate):
-			u.expired, u.reason = true, "expired at "+l.NextUpdate.UTC().Format(time.RFC3339)+"; renew it"
+			v.reason = "comes from another root CA of the same name, so it can only revoke; add a list that is signed with the certificate's own CA key"
+		case coverage != 0 && l.expired() && !d.continued(l, func(later *list) bool { return later.base == nil || later.reaches(l.Number) }):
+			v.expired, v.reason = true, "expired at "+l.NextUpdate.UTC().Format(time.RFC3339)+"; renew it"
 		default:
-			known = true
+			reasons |= coverage
+			v.reason = cmp.Or(v.reason, "does not cover it for every reason; add the CA's complete lists for its distribution points")
 		}
 	}
-	if unverified != "" {
-		u.unverified, u.covered, u.reason = true, known && !suspected, unverified
-	} else if known {
-		return nil
-	}
-	return new(u)
+	v.covered, v.unverified = reasons == allReasons && !suspected, unverified != ""
+	v.reason = cmp.Or(unverified, v.reason, "is not in crl_sources; add it")
+	return v
 }

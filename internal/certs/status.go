@@ -24,6 +24,7 @@ type Status struct {
 	Error string // why the files cannot be loaded as they are now; "" if they are in use
 
 	Missing []string // describes each revocation list for lack of which peers are refused, or are not checked
+	Unused  []string // describes each revocation list that is loaded, but lacks its intended effect
 }
 
 // Kind is the kind of an Item. It is also a label of a metric.

@@ -16,13 +16,14 @@ const (
 	RevocationListExpiring  = "revocation_list_expiring"
 	RevocationListExpired   = "revocation_list_expired"
 	RevocationListMissing   = "revocation_list_missing"
+	RevocationListUnused    = "revocation_list_unused"
 )
 
 // CertificateKinds returns the kinds of CertificateProblem, the most urgent first.
 func CertificateKinds() []string {
 	return []string{
 		CertificateExpired, CertificateNotYetValid, RevocationListExpired, RevocationListMissing,
-		CertificateReloadFailed, RevocationListExpiring, CertificateExpiring,
+		CertificateReloadFailed, RevocationListUnused, RevocationListExpiring, CertificateExpiring,
 	}
 }
 
@@ -36,7 +37,7 @@ type CertificateProblem struct {
 	Uses    []string `json:"uses"`
 	Subject string   `json:"subject,omitempty"`
 	At      int64    `json:"at,omitempty"`    // when its validity ends or begins, in Unix seconds
-	Error   string   `json:"error,omitempty"` // why the reload fails, or which list is missing
+	Error   string   `json:"error,omitempty"` // why the reload fails, or which list is missing or unused
 }
 
 // String describes the problem for an operator.
@@ -93,6 +94,7 @@ var certificatePredicates = map[string]string{
 	RevocationListExpiring:  "uses a certificate revocation list that expires soon",
 	RevocationListExpired:   "uses a certificate revocation list that has expired",
 	RevocationListMissing:   "cannot check certificates because it lacks a revocation list",
+	RevocationListUnused:    "has loaded a certificate revocation list that it cannot use",
 }
 
 // certificateProblems returns one problem per kind.

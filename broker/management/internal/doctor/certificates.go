@@ -13,9 +13,10 @@ var certificateFindings = map[string]struct{ severity, remedy string }{
 	health.CertificateNotYetValid: {Critical, "Check the node's clock, or put the previous certificate back until then."},
 	health.CertificateReloadFailed: {Warning,
 		"Correct the files or their permissions before the next restart. The node retries every few seconds, and uses the previous ones until then."},
+	health.RevocationListUnused:   {Warning, "Correct or remove the list, as its evidence says. Until then, a revoked peer may be accepted."},
 	health.RevocationListExpiring: {Warning, "Replace the file with the CA's current list, and check the job that downloads it."},
 	health.RevocationListExpired: {Critical,
-		"Replace the file with the CA's current list. Until then, its certificates are refused, unless crl_check is best_effort."},
+		"Replace the file with the CA's current list. Until then, its certificates may be refused, unless crl_check is best_effort."},
 	health.RevocationListMissing: {Critical,
 		"Put the CA's current list in the directory, or remove the CA from cacertfile. The node loads the change within seconds."},
 }

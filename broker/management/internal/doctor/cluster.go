@@ -132,7 +132,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 	case health.StoreFailing, health.StoreNotConfigured, health.StoresDiffer, health.UploadsOverdue, health.ObjectsNotVisible, health.ObjectsNotOwned:
 		c.explainTiering(f, p)
 	case health.CertificateExpiring, health.CertificateExpired, health.CertificateNotYetValid, health.CertificateReloadFailed,
-		health.RevocationListExpiring, health.RevocationListExpired, health.RevocationListMissing:
+		health.RevocationListExpiring, health.RevocationListExpired, health.RevocationListMissing, health.RevocationListUnused:
 		explainCertificates(f, c.Health.Node(p.Node).Report)
 	case health.SecondCluster:
 		set(Warning, "Both clusters have the same secret and this node name, so clients may be using both.",

@@ -49,6 +49,9 @@ func (c Certificates) problems() (found []model.CertificateProblem, counts map[s
 		for _, text := range s.Missing {
 			add(s.Use, model.CertificateProblem{Kind: model.RevocationListMissing, File: s.Name(), Error: text})
 		}
+		for _, text := range s.Unused {
+			add(s.Use, model.CertificateProblem{Kind: model.RevocationListUnused, File: s.Name(), Error: text})
+		}
 		for _, item := range s.Items {
 			if kind, at := c.assess(&item); kind != "" {
 				add(s.Use, model.CertificateProblem{Kind: kind, File: item.File, Subject: item.Subject, At: at.Unix()})

@@ -31,6 +31,7 @@ func TestCertificateProblemsAreReportedOnceForAllUses(t *testing.T) {
 		"weekly list":          {valid(certs.RevocationList, -5, 2), 0, ""},
 		"list near its end":    {valid(certs.RevocationList, -29, 1), 0, model.RevocationListExpiring},
 		"stale list":           {valid(certs.RevocationList, -8, -1), 0, model.RevocationListExpired},
+		"unused list":          {certs.Status{Unused: []string{"delta"}}, 0, model.RevocationListUnused},
 		"no list":              {certs.Status{Missing: []string{"none"}}, 0, model.RevocationListMissing},
 		"unreadable":           {certs.Status{Error: "permission denied"}, 0, model.CertificateReloadFailed},
 	} {
