@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/cmd/config/internal/shell"
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
@@ -55,28 +56,28 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 			return envFile{failure: err}
 		}
 		var failure error
-		shell := shellFile{environment: from.Environment, hostname: func(option string) (string, error) {
+		sh := shell.File{Environment: from.Environment, Hostname: func(option string) (string, error) {
 			host, err := hostnameOutput(option)
 			failure = cmp.Or(failure, err)
 			return host, err
 		}}
-		skipped := shell.parse(file, script)
+		skipped := sh.Parse(file, script)
 		for _, e := range skipped {
 			s.warn("%s:%d: this line is ignored, because Warren does not run a shell: %v", e.File, e.Line, e.Err)
 		}
-		for _, line := range shell.includes {
+		for _, line := range sh.Includes {
 			s.refusals.atCheck = append(s.refusals.atCheck, refusal{line.Place(), "source",
 				"runs a file that Warren does not read, and which may restrict access", "copy its assignments into this file"})
 		}
-		for _, a := range shell.lost {
-			if shell.unknown[a.Key] && !isGiven("RABBITMQ_"+strings.TrimPrefix(a.Key, "RABBITMQ_"), from) {
+		for _, a := range sh.Lost {
+			if sh.Unknown[a.Key] && !isGiven("RABBITMQ_"+strings.TrimPrefix(a.Key, "RABBITMQ_"), from) {
 				s.refuseLostVariable(a, "assign it a plain value, or set it in the environment")
 			}
 		}
-		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded, partial: len(skipped) > 0, failure: failure}
-		for key, a := range shell.assigned {
+		f := envFile{variables: make(map[string]conf.Setting), expanded: sh.Expanded, partial: len(skipped) > 0, failure: failure}
+		for key, a := range sh.Assigned {
 			name := "RABBITMQ_" + strings.TrimPrefix(key, "RABBITMQ_")
-			if a.Value == "" || (key != name && shell.assigned[name].Value != "") || isGiven(name, from) {
+			if a.Value == "" || (key != name && sh.Assigned[name].Value != "") || isGiven(name, from) {
 				continue
 			}
 			if name == "RABBITMQ_ERLANG_COOKIE" { // an existing node must not gain a secret; see joinAsBitnami

@@ -1,4 +1,4 @@
-package config
+package shell
 
 import (
 	"slices"
@@ -29,17 +29,20 @@ func TestShellAssignments(t *testing.T) {
 		{"if true; then\n # comment\n A=1\nfi\nA=${E}", "e", []int{1, 3, 4}},
 		{"if true; then B=1; fi\n[ -f x ] && B=2\nA=1", "1", []int{1, 2}},
 		{"f() {\nA=1\n}\ncase $E in\ne)\nA=2\n;;\nesac", "", []int{1, 2, 3, 4, 5, 6, 8}},
-		{"B=" + strings.Repeat("x", maxShellValue/2+1) + "\nA=$B$B", "", []int{2}},
+		{"B=" + strings.Repeat("x", maxValue/2+1) + "\nA=$B$B", "", []int{2}},
 	} {
-		f := shellFile{
-			environment: machine{environment: map[string]string{"E": "e", "HOME": "/home"}}.sources().Environment,
-			hostname:    func(option string) (string, error) { return "host" + option, nil },
+		f := File{
+			Environment: func(name string) (string, bool) {
+				value, ok := map[string]string{"E": "e", "HOME": "/home"}[name]
+				return value, ok
+			},
+			Hostname: func(option string) (string, error) { return "host" + option, nil },
 		}
 		var skipped []int
-		for _, err := range f.parse("file", []byte(c.script)) {
+		for _, err := range f.Parse("file", []byte(c.script)) {
 			skipped = append(skipped, err.Line)
 		}
-		if got := f.assigned["A"].Value; got != c.want || !slices.Equal(skipped, c.skipped) {
+		if got := f.Assigned["A"].Value; got != c.want || !slices.Equal(skipped, c.skipped) {
 			t.Errorf("%.80q: got %.80q and skipped %v, want %q and %v", c.script, got, skipped, c.want, c.skipped)
 		}
 	}

@@ -1,4 +1,5 @@
-package config
+// Package shell evaluates the variable assignments of rabbitmq-env.conf.
+package shell
 
 import (
 	"cmp"
@@ -10,21 +11,21 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// shellFile evaluates the variable assignments of a shell script, without running anything. Its errors never quote the script,
+// File evaluates the variable assignments of a shell script, without running anything. Its errors never quote the script,
 // which may contain secrets.
-type shellFile struct {
-	environment func(name string) (string, bool)
-	hostname    func(option string) (string, error) // the output of hostname, with the option "", "-s" or "-f"
+type File struct {
+	Environment func(name string) (string, bool)
+	Hostname    func(option string) (string, error) // the output of hostname, with the option "", "-s" or "-f"
 
-	assigned map[string]conf.Setting // the last assignment of each variable
-	unknown  map[string]bool         // variables that a skipped line may have assigned
-	lost     []conf.Setting          // the assignments in skipped lines, without values
-	includes []conf.Setting          // the skipped lines that run another file
-	expanded map[string]bool         // variables that another line refers to
+	Assigned map[string]conf.Setting // the last assignment of each variable
+	Unknown  map[string]bool         // variables that a skipped line may have assigned
+	Lost     []conf.Setting          // the assignments in skipped lines, without values
+	Includes []conf.Setting          // the skipped lines that run another file
+	Expanded map[string]bool         // variables that another line refers to
 	rest     string
 }
 
-const maxShellValue = 1 << 20 // bytes; each line can double a value
+const maxValue = 1 << 20 // bytes; each line can double a value
 
 var (
 	shellAssignment    = regexp.MustCompile(`^([A-Za-z_]\w*)=`)
@@ -43,9 +44,9 @@ var (
 	errShellLength    = errors.New("the value is longer than 1 MiB")
 )
 
-// parse evaluates the script, and returns an error for each line that it skips.
-func (f *shellFile) parse(file string, script []byte) (skipped []*conf.Error) {
-	f.assigned, f.unknown, f.expanded = make(map[string]conf.Setting), make(map[string]bool), make(map[string]bool)
+// Parse evaluates the script, and returns an error for each line that it skips.
+func (f *File) Parse(file string, script []byte) (skipped []*conf.Error) {
+	f.Assigned, f.Unknown, f.Expanded = make(map[string]conf.Setting), make(map[string]bool), make(map[string]bool)
 	f.rest = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u00a0", " ").Replace(string(tlsfiles.DecodeText(script)))
 	for line, depth := 1, 0; f.rest != ""; {
 		start := f.rest
@@ -64,15 +65,15 @@ func (f *shellFile) parse(file string, script []byte) (skipped []*conf.Error) {
 }
 
 // skip forgets the variables that an ignored line assigns. It returns the number of blocks that the line opens, less those that it closes.
-func (f *shellFile) skip(text string, at conf.Setting) (opened int) {
+func (f *File) skip(text string, at conf.Setting) (opened int) {
 	for word := range strings.FieldsSeq(text) {
 		if m := shellAnyAssignment.FindStringSubmatch(word); m != nil {
-			at.Key, f.unknown[m[1]] = m[1], true
-			f.lost = append(f.lost, at)
+			at.Key, f.Unknown[m[1]] = m[1], true
+			f.Lost = append(f.Lost, at)
 		}
 	}
 	if shellInclude.MatchString(text) {
-		f.includes = append(f.includes, at)
+		f.Includes = append(f.Includes, at)
 	}
 	for _, m := range shellBlockWord.FindAllStringSubmatch(text, -1) {
 		if m[1] != "" || m[3] != "" {
@@ -85,7 +86,7 @@ func (f *shellFile) skip(text string, at conf.Setting) (opened int) {
 }
 
 // statement evaluates the assignments up to the end of a line or a semicolon. On error, it assigns nothing.
-func (f *shellFile) statement(at conf.Setting, inBlock bool) error {
+func (f *File) statement(at conf.Setting, inBlock bool) error {
 	var found []conf.Setting
 	var failed error
 	for {
@@ -105,7 +106,7 @@ func (f *shellFile) statement(at conf.Setting, inBlock bool) error {
 			f.rest = f.rest[len(m[0]):]
 			value, err := f.word()
 			at.Key, at.Value = m[1], value
-			f.unknown[at.Key] = true // shells disagree on whether the rest of the statement sees this value
+			f.Unknown[at.Key] = true // shells disagree on whether the rest of the statement sees this value
 			found, failed = append(found, at), cmp.Or(failed, err)
 		}
 	}
@@ -116,16 +117,16 @@ func (f *shellFile) statement(at conf.Setting, inBlock bool) error {
 		return failed
 	}
 	for _, a := range found {
-		f.assigned[a.Key], f.unknown[a.Key] = a, false
+		f.Assigned[a.Key], f.Unknown[a.Key] = a, false
 	}
 	f.rest = f.rest[min(1, len(f.rest)):]
 	return nil
 }
 
 // word evaluates one value. After an error it still reads to the end of the value, so that quoted lines are not taken for statements.
-func (f *shellFile) word() (_ string, failed error) {
+func (f *File) word() (_ string, failed error) {
 	var value strings.Builder
-	if home, _ := f.environment("HOME"); home != "" && strings.HasPrefix(f.rest, "~/") {
+	if home, _ := f.Environment("HOME"); home != "" && strings.HasPrefix(f.rest, "~/") {
 		value.WriteString(home)
 		f.rest = f.rest[1:]
 	}
@@ -147,7 +148,7 @@ func (f *shellFile) word() (_ string, failed error) {
 		case quote == 0 && strings.Contains("&|<>()", text):
 			failed = cmp.Or(failed, errShellCommand)
 		}
-		if f.rest = f.rest[size:]; value.Len()+len(text) > maxShellValue {
+		if f.rest = f.rest[size:]; value.Len()+len(text) > maxValue {
 			failed, text = errShellLength, ""
 		}
 		value.WriteString(text)
@@ -159,9 +160,9 @@ func (f *shellFile) word() (_ string, failed error) {
 }
 
 // expansion evaluates the variable or command substitution at the start of the remaining script, and returns its length.
-func (f *shellFile) expansion() (value string, size int, err error) {
+func (f *File) expansion() (value string, size int, err error) {
 	if m := shellHostname.FindStringSubmatch(f.rest); m != nil {
-		value, err = f.hostname(m[1] + m[2] + m[3])
+		value, err = f.Hostname(m[1] + m[2] + m[3])
 		return value, len(m[0]), err
 	}
 	m := shellVariable.FindStringSubmatch(f.rest)
@@ -169,16 +170,16 @@ func (f *shellFile) expansion() (value string, size int, err error) {
 		return "", 1, errShellExpansion
 	}
 	name := m[1] + m[2]
-	f.expanded[name] = true
-	a, set := f.assigned[name]
+	f.Expanded[name] = true
+	a, set := f.Assigned[name]
 	if value = a.Value; !set {
-		value, set = f.environment(name)
+		value, set = f.Environment(name)
 	}
 	switch {
-	case f.unknown[name]:
+	case f.Unknown[name]:
 		err = errShellUnknown
 	case !set && name == "HOSTNAME": // Bash sets it without exporting it
-		value, err = f.hostname("")
+		value, err = f.Hostname("")
 	case m[3] == ":-" && value == "", m[3] == "-" && !set:
 		value = m[4]
 	}
