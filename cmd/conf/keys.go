@@ -20,12 +20,7 @@ func Matches(pattern, key string) bool {
 	if fixed, _, _ := strings.Cut(pattern, "$"); !strings.HasPrefix(key, fixed) { // fast path: compare the text before the first wildcard, without allocating
 		return false
 	}
-	want, words := strings.Split(pattern, "."), Words(key)
-	return len(want) == len(words) && !slices.ContainsFunc(want, func(w string) bool {
-		word := words[0]
-		words = words[1:]
-		return w != "$" && w != word
-	})
+	return slices.EqualFunc(strings.Split(pattern, "."), Words(key), func(want, word string) bool { return want == "$" || want == word })
 }
 
 // Known reports whether key is a RabbitMQ configuration key.

@@ -113,22 +113,12 @@ func steps(s string) (list []node.Step, err error) {
 // either combines the keys that name an authentication (authn) and an authorization (authz) backend. If only one key is set, its backend
 // serves both roles, as in RabbitMQ.
 func either(found []conf.Setting) string {
-	authn, authz := "", ""
-	for _, s := range found {
-		switch last(s.Key) {
-		case "authn":
-			authn = s.Value
-		case "authz":
-			authz = s.Value
-		default:
-			return s.Value
-		}
+	if i := slices.IndexFunc(found, func(s conf.Setting) bool { return last(s.Key) != "authn" && last(s.Key) != "authz" }); i >= 0 {
+		return found[i].Value
 	}
-	switch {
-	case authn == "":
-		return authz
-	case authz == "":
-		return authn
+	authn, authz := valueOf(found, "authn"), valueOf(found, "authz")
+	if authn == "" || authz == "" {
+		return authn + authz
 	}
 	return authn + ":" + authz
 }

@@ -86,14 +86,7 @@ func (s *Settings) syslog() []Setting {
 
 // syslogAddress builds an address from the .host (or .ip) key and the .port key.
 func syslogAddress(found []conf.Setting) string {
-	host, port := "localhost", "514"
-	for _, line := range slices.Backward(found) { // iterate backward, so that the first key takes precedence
-		if last(line.Key) == "port" {
-			port = line.Value
-		} else {
-			host = line.Value
-		}
-	}
+	host, port := cmp.Or(valueOf(found, "host"), valueOf(found, "ip"), "localhost"), cmp.Or(valueOf(found, "port"), "514")
 	if strings.HasPrefix(host, "/") {
 		return host
 	}

@@ -122,16 +122,7 @@ func withPrefix(prefix string, lines []conf.Setting) []conf.Setting {
 // portAndIP returns a function that combines the .ip and .port keys into one address. Its argument is the default port.
 func portAndIP(usual string) func([]conf.Setting) string {
 	return func(found []conf.Setting) string {
-		var ip, port string
-		for _, s := range found {
-			switch {
-			case strings.HasSuffix(s.Key, ".ip") && ip == "":
-				ip = s.Value
-			case strings.HasSuffix(s.Key, ".port") && port == "":
-				port = s.Value
-			}
-		}
-		return ip + ":" + cmp.Or(port, usual)
+		return valueOf(found, "ip") + ":" + cmp.Or(valueOf(found, "port"), usual)
 	}
 }
 

@@ -58,13 +58,11 @@ var plainPath = regexp.MustCompile(`^(/[\w.~-]*[\w~-])+$`)
 // plainMetrics returns the metrics endpoint's non-TLS address. As in RabbitMQ, there is none if only a TLS listener is configured.
 func plainMetrics(found []conf.Setting) string {
 	tcp := withPrefix("prometheus.tcp", found)
-	for _, s := range tcp {
-		if last(s.Key) == "listener" {
-			return s.Value
-		}
-	}
 	if len(tcp) == 0 {
 		return "none"
+	}
+	if i := slices.IndexFunc(tcp, func(s conf.Setting) bool { return last(s.Key) == "listener" }); i >= 0 {
+		return tcp[i].Value
 	}
 	return portAndIP("15692")(tcp)
 }

@@ -114,6 +114,11 @@ func last(key string) string {
 	return words[len(words)-1]
 }
 
+// valueOf returns the first value whose key ends in the given word, or "".
+func valueOf(found []conf.Setting, word string) string {
+	return xslices.Find(found, func(s conf.Setting) bool { return last(s.Key) == word && s.Value != "" }).Value
+}
+
 // items joins the lines' values with commas. It returns "none" if any value is "none", as in "listeners.tcp = none".
 func items(found []conf.Setting) string {
 	list := xslices.Map(found, func(s conf.Setting) string { return s.Value })
@@ -131,8 +136,5 @@ func switched(found []conf.Setting) string {
 			on = append(on, last(s.Key))
 		}
 	}
-	if len(on) == 0 {
-		return "none"
-	}
-	return strings.Join(on, ",")
+	return cmp.Or(strings.Join(on, ","), "none")
 }
