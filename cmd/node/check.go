@@ -122,7 +122,7 @@ type listenerSetting struct{ flag, addresses string }
 
 // boundAddress is one address of a listener.
 type boundAddress struct {
-	flag, address string
+	flag, address, network string
 	*net.TCPAddr
 }
 
@@ -153,9 +153,9 @@ func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) 
 				errs = append(errs, c.invalid(l.flag, "cannot listen on %s: %w", address, err))
 				continue
 			}
-			this := boundAddress{l.flag, address, a}
+			this := boundAddress{l.flag, address, c.networkOf(address), a}
 			for _, other := range all {
-				if !overlap(a, other.TCPAddr) {
+				if !this.covers(other) && !other.covers(this) {
 					continue
 				}
 				blamed := this
@@ -186,8 +186,10 @@ func localAddress(address string) (*net.TCPAddr, error) {
 
 func isWildcard(a *net.TCPAddr) bool { return a.IP == nil || a.IP.IsUnspecified() }
 
-func overlap(a, b *net.TCPAddr) bool {
-	return a.Port != 0 && a.Port == b.Port && (isWildcard(a) || isWildcard(b) || (a.IP.Equal(b.IP) && a.Zone == b.Zone))
+// covers reports whether a listener on a would take the clients of b.
+func (a boundAddress) covers(b boundAddress) bool {
+	inFamily := a.network == "tcp" || (a.network == "tcp4") == (b.IP.To4() != nil)
+	return a.Port != 0 && a.Port == b.Port && ((isWildcard(a.TCPAddr) && inFamily) || (a.IP.Equal(b.IP) && a.Zone == b.Zone))
 }
 
 // checkPeering checks the secret, the node's certificate and the gossip settings.

@@ -192,7 +192,7 @@ type Config struct {
 
 	ObjectStore ObjectStore // holds the older segments of tiered streams
 
-	// Metrics and MetricsTLS are the HTTP and HTTPS addresses for Prometheus and health probes. An empty address disables the listener.
+	// Metrics and MetricsTLS are the comma-separated HTTP and HTTPS addresses for Prometheus and health probes. "" disables the listener.
 	// HTTPS uses the certificate in MetricsFiles, and falls back to the certificate in the TLS field.
 	Metrics, MetricsTLS string
 	MetricsFiles        tlsfiles.Files
@@ -324,6 +324,7 @@ func (c Config) withDefaults() Config {
 	defaults.Set(&c.StallTimeout, stall.DefaultTimeout)
 	defaults.Set(&c.StopTimeout, 18*time.Second)
 	defaults.Set(&c.Logger, slog.Default())
+	defaults.Set(&c.World.Listen, c.listenTCP)
 	c.World = c.World.withDefaults()
 	return c
 }

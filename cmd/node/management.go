@@ -18,8 +18,8 @@ import (
 
 // Management configures the HTTP API and the management UI.
 type Management struct {
-	Listen    string         // "": none
-	TLSListen string         // "": none
+	Listen    string         // comma separated; "": none
+	TLSListen string         // comma separated; "": none
 	TLS       tlsfiles.Files // certificate for TLSListen; defaults to the AMQP listener's certificate
 	Front     management.Front
 	// ClusterTags and NodeTags are informational. The global parameter cluster_tags overrides ClusterTags.

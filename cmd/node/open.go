@@ -112,7 +112,13 @@ func (b *builder) openPorts() (err error) {
 // listenHTTP opens the listeners of an HTTP service. They are closed when the node stops.
 func (b *builder) listenHTTP(tlsProtocol, plain, secure string, files tlsfiles.Files) (httpserver.Service, error) {
 	files.Logger = b.cfg.Logger
-	s, err := httpserver.Listen(b.cfg.World.Listen, plain, secure, files)
+	s, err := httpserver.Listen(func(addrs string) (net.Listener, error) {
+		ln, err := listener.Listen(addrs, b.cfg.World.Listen)
+		if err != nil {
+			return nil, err
+		}
+		return ln, nil
+	}, plain, secure, files)
 	b.closers = append(b.closers, &s)
 	if s.Secure != nil {
 		b.certificates.Add(tlsProtocol, s.Certificates)

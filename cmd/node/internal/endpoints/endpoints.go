@@ -39,7 +39,7 @@ type Config struct {
 
 // Set holds the listeners. The node fills in the exported fields as it opens its ports.
 type Set struct {
-	Management, Metrics httpserver.Service
+	Management, Metrics httpserver.Service // their listeners must come from listener.Listen
 	Peers               net.Listener
 	Plugins             *runner.Runner
 
@@ -180,27 +180,21 @@ func (e *Set) Listeners() (list []management.Listener) {
 		}
 		list = append(list, l)
 	}
+	addAll := func(protocol string, ln net.Listener, files *tlsfiles.Files, sockets listener.SocketOptions) {
+		if open, _ := ln.(*listener.Suspendable); open != nil {
+			for _, addr := range open.Addrs() {
+				add(protocol, addr.String(), files, sockets)
+			}
+		}
+	}
 	var none listener.SocketOptions
 	add("clustering", e.Peers.Addr().String(), nil, none)
-	for _, addr := range e.amqp.Addrs() {
-		add("amqp", addr.String(), nil, e.cfg.Sockets)
-	}
-	if e.amqpTLS != nil {
-		for _, addr := range e.amqpTLS.Addrs() {
-			add("amqp/ssl", addr.String(), &e.cfg.TLS, e.cfg.Sockets)
-		}
-	}
-	for _, s := range []struct {
-		suffix string
-		*httpserver.Service
-	}{{"", &e.Management}, {"/prometheus", &e.Metrics}} {
-		if s.Plain != nil {
-			add("http"+s.suffix, s.Plain.Addr().String(), nil, none)
-		}
-		if s.Secure != nil {
-			add("https"+s.suffix, s.Secure.Addr().String(), &s.Files, none)
-		}
-	}
+	addAll("amqp", e.amqp, nil, e.cfg.Sockets)
+	addAll("amqp/ssl", e.amqpTLS, &e.cfg.TLS, e.cfg.Sockets)
+	addAll("http", e.Management.Plain, nil, none)
+	addAll("https", e.Management.Secure, &e.Management.Files, none)
+	addAll("http/prometheus", e.Metrics.Plain, nil, none)
+	addAll("https/prometheus", e.Metrics.Secure, &e.Metrics.Files, none)
 	for _, l := range e.Plugins.Listeners() {
 		add(l.Protocol, l.Addr.String(), l.TLS, l.Sockets)
 	}
