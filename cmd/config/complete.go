@@ -6,6 +6,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/pattern"
@@ -49,6 +50,9 @@ func (s *Settings) complete(from conf.Sources) error {
 	if err := s.completeDistribution(); err != nil {
 		return err
 	}
+	if strings.HasPrefix(c.Gossip, "0.0.0.0:") { // memberlist opens these sockets, and has no option for the family
+		s.warn("%s: the gossip port accepts IPv6 too, although its address is 0.0.0.0; to prevent that, use one of the machine's addresses", s.row("gossip").source)
+	}
 	s.setLogPath()
 	if err := s.completeTokens(from); err != nil {
 		return err
@@ -68,7 +72,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	switch given := c.TLS.Cert != "" || c.TLS.Key != ""; {
 	case c.TLSListen != "" && (c.TLS.Cert == "" || c.TLS.Key == ""):
 		return errors.New("the TLS listener needs a certificate and a private key; set ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key")
-	case c.TLSListen == "" && c.Management.TLSListen == "" && c.MetricsTLS == "" && !c.Protocols.UsesTLS() && given:
+	case !hasTLSListener(c) && given:
 		s.warn("a TLS certificate is configured, but no listener uses TLS; add one with listeners.ssl.default or --tls-listen")
 	}
 	err := s.checkRevocation() // it can change definitionsTLS

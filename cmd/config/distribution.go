@@ -34,12 +34,13 @@ func (s *Settings) completeDistribution() (errs error) {
 		s.refusals.add(refusal{d.tlsSource, "proto_dist", "asks for certificates between nodes, but here the cluster secret alone would admit a node",
 			"set cluster_cert, cluster_key and cluster_ca"})
 	}
-	if !d.address.IsValid() || d.address.IsUnspecified() {
+	if !d.address.IsValid() || d.address == netip.IPv6Unspecified() {
 		return nil
 	}
 	for _, row := range []*Setting{s.row("gossip"), s.row("peer")} {
 		switch host, port, err := net.SplitHostPort(row.Value.String()); {
 		case err != nil, host == d.address.String(): // Check reports an invalid address
+		case d.address.IsUnspecified() && host != "":
 		case host == "" || net.ParseIP(host).IsUnspecified(), row.source == "default" && d.address.IsLoopback():
 			errs = errors.Join(errs, row.set(net.JoinHostPort(d.address.String(), port), given.source, given.setAs))
 		default:

@@ -67,7 +67,7 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 		}
 		for _, line := range sh.Includes {
 			s.refusals.atCheck = append(s.refusals.atCheck, refusal{line.Place(), "source",
-				"runs a file that Warren does not read, and which may restrict access", "copy its assignments into this file"})
+				"runs a file that Warren does not read, and which may restrict access", "replace this line with that file's assignments"})
 		}
 		for _, a := range sh.Lost {
 			if sh.Unknown[a.Key] && !isGiven("RABBITMQ_"+strings.TrimPrefix(a.Key, "RABBITMQ_"), from) {

@@ -79,6 +79,8 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 	case ip == "" && port == "":
 	case s.restrictsListener() || s.erlang.nameOf(row) != "": // in RabbitMQ, the files always win
 		s.warn("RABBITMQ_NODE_IP_ADDRESS and RABBITMQ_NODE_PORT are ignored, because %s sets the AMQP listener; remove one of them", row.source)
+	case ip == "" && strings.HasPrefix(s.Node.Listen, "0.0.0.0:") && !strings.Contains(s.Node.Listen, "[::]"): // a new port adds no family
+		add("listeners.tcp.default", "0.0.0.0:"+port, "RABBITMQ_NODE_PORT")
 	default:
 		add("listeners.tcp.default", ip+":"+cmp.Or(port, "5672"), "RABBITMQ_NODE_PORT")
 	}

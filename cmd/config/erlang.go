@@ -2,12 +2,14 @@ package config
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/internal/xslices"
@@ -21,6 +23,7 @@ type erlangState struct {
 	entries              []advanced.Entry // those that became lines
 	beneath              []conf.Setting   // the lines of rabbitmq.conf, before parameters replaced any
 	tuning               []*tuning
+	versions             tlsfiles.Versions // from ssl.protocol_version
 }
 
 const maxErlangParameters = 5000
@@ -179,6 +182,16 @@ func (e *erlangState) applyTuning() (errs error) {
 	return errs
 }
 
+// limitVersions applies Erlang's default TLS versions to RabbitMQ's listeners and connections that have none of their own.
+func (e *erlangState) limitVersions(rows table) (errs error) {
+	for _, row := range rows {
+		if e.versions.Oldest == tls.VersionTLS13 && row.source == "default" && strings.HasSuffix(row.Key(), ".versions.$") && row.Key() != "xmpp.ssl_options.versions.$" {
+			errs = errors.Join(errs, row.set("tlsv1.3", "ssl.protocol_version", "ssl.protocol_version"))
+		}
+	}
+	return errs
+}
+
 // nameOf returns the Erlang name of the entry that has given a setting its value, or "".
 func (e *erlangState) nameOf(row *Setting) string {
 	return xslices.Find(e.entries, func(entry advanced.Entry) bool { return entry.Key == row.setAs && entry.Place() == row.source }).Name
@@ -186,7 +199,7 @@ func (e *erlangState) nameOf(row *Setting) string {
 
 // checkDefinitionSources reports each source of definitions but the first. RabbitMQ imports them all, and Warren only one.
 func (s *Settings) checkDefinitionSources(lines []conf.Setting) {
-	const remedy = "put all files in one directory, and name that in load_definitions"
+	const remedy = "put all files in one directory, name that in load_definitions, and remove this key"
 	row := s.row("definitions")
 	found := row.found(lines)
 	inTerms := slices.ContainsFunc(s.erlang.entries, func(e advanced.Entry) bool { return row.reads(e.Key) })

@@ -100,7 +100,7 @@ func (s *Settings) parseArguments(source, text string) (parameters []advanced.Pa
 		case slices.Contains(runtimeApps, name) && !advanced.IsApplication(name):
 		case name == "config" || name == "configfd" || name == "args_file":
 			s.refusals.add(refusal{source, name, "names a file that Warren does not read, and which may restrict access",
-				"move its settings to advanced.config or rabbitmq.conf"})
+				"move its settings to advanced.config or rabbitmq.conf, and remove the argument"})
 		case name == "setcookie" && len(values) == 1:
 			s.erlang.cookie, s.erlang.cookieSource = values[0], source
 		case flagAdvice[name] != "":

@@ -27,17 +27,16 @@ var restrictions = []restriction{
 	{"*.verify_fun *.partial_chain", "", "trust only the CAs of the permitted peers in cacertfile, and see allow_partial_chain"},
 	{"*.sni_hosts *.sni_fun", "", "use one certificate that has all host names"},
 	{"*.eccs *.supported_groups *.signature_algs*", "", "curves and signature algorithms are not configurable, so limit versions and ciphers"},
-	{"ssl.protocol_version", "tlsv1.2", "set versions in the TLS options of each listener and outgoing connection"},
 	{"crypto.fips_mode", "false", "limit versions and ciphers in the TLS options"},
 	{"*_listen_options.ip *.ifaddr *.bind_to_device *.netns *.ipv6_v6only", "false 0.0.0.0", "give the listener an explicit IP address"},
-	{"*_listen_options.verify *_listen_options.fail_if_no_peer_cert", "verify_none false", "move the option to ssl_options"},
+	{"*_listen_options.verify *_listen_options.fail_if_no_peer_cert", "verify_none false", "set the option in ssl_options"},
 	{"queue_types.*.enabled exchange_types.*.enabled", "true", "types cannot be turned off, so limit declarations with the configure permission"},
 	{"runtime_parameters.limits.*", "infinity", "the number of parameters has no limit, so limit who has the tag policymaker"},
-	{"prevent_startup_if_node_was_reset", "false", "set expect = 0, so that a node without data never forms a new cluster"},
+	{"prevent_startup_if_node_was_reset", "false", "list the cluster's nodes in seeds and set expect = 0, so that a node without data never forms a new cluster"},
 	{"message_interceptors.*", "false", "only the interceptors for timestamps and the routing node exist, so make sure that no consumer relies on this one"},
 	{staticShovels, "[]", "replace static shovels with dynamic ones (warrenctl set_parameter shovel)"},
 	{"shovel.operating_mode", "standard", "shovels always run, so delete those that must not"},
-	{"rabbitmq_auth_backend_*", "", "check the spelling of an unknown parameter, or enforce its rule with a supported backend"},
+	{"rabbitmq_auth_backend_*", "", "use the parameter's correct name, or enforce its rule with a supported backend"},
 }
 
 // harmlessKeys describes keys that only cause a warning.

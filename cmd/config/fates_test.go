@@ -33,6 +33,7 @@ func TestEveryRabbitMQKeyHasAFate(t *testing.T) {
 
 func TestRestrictionStopsTheNodeUntilItIsWaived(t *testing.T) {
 	const terms, keys, variables = advancedPath, "/etc/rabbitmq/rabbitmq.conf", "/etc/rabbitmq/rabbitmq-env.conf"
+	mutual := mutualTLS(t) // without it, the TLS options would be harmless
 	for _, c := range []struct{ file, text, name string }{
 		{terms, `rabbit, [{ssl_options, [{verify_fun, {fun(_, _, S) -> {valid, S} end, "hunter2"}}]}]`, "rabbit.ssl_options.verify_fun"},
 		{terms, `rabbit, [{ssl_options, [{novelty, true}]}]`, "rabbit.ssl_options.novelty"},
@@ -54,8 +55,8 @@ func TestRestrictionStopsTheNodeUntilItIsWaived(t *testing.T) {
 		{terms, `rabbitmq_auth_backend_ldap, [{vhost_acess_query, {constant, false}}]`, "rabbitmq_auth_backend_ldap.vhost_acess_query"},
 		{terms, `rabbitmq_mqtt, [{allow_anonymous, no}]`, "rabbitmq_mqtt.allow_anonymous"},
 		{terms, `rabbitmq_shovel, [{shovels, [{a, [{uris, ["amqp://a:hunter2@b"]}]}]}]`, "rabbitmq_shovel.shovels"},
-		{terms, `kernel, [{inet_dist_listen_options, [{ip, loopback}]}]`, "kernel.inet_dist_listen_options.ip"},
-		{terms, `ssl, [{protocol_version, ['tlsv1.3']}]`, "ssl.protocol_version"},
+		{terms, `kernel, [{inet_dist_listen_options, [{ip, {10,0,0,1}}]}]`, "kernel.inet_dist_listen_options.ip"},
+		{terms, `ssl, [{protocol_version, ['tlsv1.1']}]`, "ssl.protocol_version"},
 		{keys, "ssl_options.key.PrivateKeyInfo = hunter2", "ssl_options.key.PrivateKeyInfo"},
 		{keys, "queue_types.stream.enabled = false", "queue_types.stream.enabled"},
 		{keys, "listeners.tcp.local = unix:/a:0", "listeners.tcp"},
@@ -78,7 +79,7 @@ func TestRestrictionStopsTheNodeUntilItIsWaived(t *testing.T) {
 		if c.file == terms {
 			c.text = "[{" + c.text + "}]."
 		}
-		m := machine{files: map[string]string{c.file: "\n" + c.text}}
+		m := machine{mutual, map[string]string{c.file: "\n" + c.text}}
 		_, err := m.check("--lenient-config", "--waived-keys=other")
 		if err == nil || !strings.HasPrefix(err.Error(), c.file+":2: "+c.name+" ") || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v, want the place, the name and no secret", c.text, err)

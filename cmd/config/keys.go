@@ -11,26 +11,19 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/config/internal/advanced"
+	"github.com/warrenmq/warren/internal/xmaps"
 )
 
 // implied lists RabbitMQ keys that are not configurable in Warren, with the values that match Warren's behavior and so need no warning.
 var implied = map[string]string{
-	"definitions.import_backend":          "https http local local_filesystem rabbit_definitions_import_https rabbit_definitions_import_local_filesystem",
-	"definitions.skip_if_unchanged":       "true",
-	discoveryBackend:                      namedInFiles + " dns rabbit_peer_discovery_dns " + inKubernetes,
-	"cluster_formation.node_type":         "disc disk",
-	"management.rates_mode":               "basic",
-	"tcp_listen_options.nodelay":          "true",
-	"tcp_listen_options.keepalive":        "true",
-	"stomp.tcp_listen_options.nodelay":    "true",
-	"stomp.tcp_listen_options.keepalive":  "true",
-	"mqtt.tcp_listen_options.nodelay":     "true",
-	"mqtt.tcp_listen_options.keepalive":   "true",
-	"stream.tcp_listen_options.nodelay":   "true",
-	"stream.tcp_listen_options.keepalive": "true",
-	"web_stomp.ws_opts.compress":          "false",
-	"web_mqtt.ws_opts.compress":           "false",
-	"log.console.use_colors":              "false off",
+	"definitions.import_backend":    "https http local local_filesystem rabbit_definitions_import_https rabbit_definitions_import_local_filesystem",
+	"definitions.skip_if_unchanged": "true",
+	discoveryBackend:                namedInFiles + " dns rabbit_peer_discovery_dns " + inKubernetes,
+	"cluster_formation.node_type":   "disc disk",
+	"management.rates_mode":         "basic",
+	"web_stomp.ws_opts.compress":    "false",
+	"web_mqtt.ws_opts.compress":     "false",
+	"log.console.use_colors":        "false off",
 }
 
 // overTLS lists the key prefixes of the listeners' TLS options.
@@ -52,7 +45,7 @@ func unsupportedValue(line advanced.Entry) (why error) {
 		why = errors.New("MD5 is supported only for the password hashes of imported users")
 	case isTLSKey(overTLS, line.Key, "ciphers.$"), isTLSKey(outgoingTLSPrefixes, line.Key, "ciphers.$"):
 		_, why = tlsfiles.ParseCiphers([]string{line.Value})
-	case isTLSKey(overTLS, line.Key, "versions.$"), isTLSKey(outgoingTLSPrefixes, line.Key, "versions.$"):
+	case isTLSKey(overTLS, line.Key, "versions.$"), isTLSKey(outgoingTLSPrefixes, line.Key, "versions.$"), conf.Matches("ssl.protocol_version.$", line.Key):
 		_, why = tlsfiles.ParseVersions([]string{line.Value})
 	}
 	return why
@@ -66,7 +59,7 @@ func (s *Settings) withoutUnsupported(all []advanced.Entry) (kept []advanced.Ent
 	for _, e := range all {
 		if advanced.Like("*.crl_sources.*", e.Key) && e.Value == "http" {
 			s.refusals.add(refusal{e.Place(), e.Name, "= http is not supported, and ignoring it would weaken security",
-				"download the lists to a directory, and use a source of the type dir"})
+				"download the lists to a directory, and replace this source with one of the type dir"})
 			continue
 		}
 		if why := unsupportedValue(e); why != nil {
@@ -100,14 +93,16 @@ func (s *Settings) judge(e advanced.Entry) {
 	}
 	switch f := fateOf(cmp.Or(e.Key, e.Name), e.Value); {
 	case slices.Contains(strings.Fields(implied[e.Key]), e.Value):
+	case advanced.Like("*tcp_listen_options.nodelay *tcp_listen_options.keepalive", e.Key) && e.Value == "true": // always on
 	case !f.harmless && (f.advice != "" || e.Key != ""):
-		problem := "is not supported, and ignoring it would weaken security"
+		problem, remedy := "is not supported, and ignoring it would weaken security", f.advice+"; then remove the key"
 		if f.advice == "" {
-			problem = "is unknown to Warren, and may restrict access"
+			problem, remedy = "is unknown to Warren, and may restrict access", "check its spelling, or remove it"
 		} else if e.Name == staticShovels {
 			problem = "is not supported, and ignoring it would leave messages in the source queues"
 		}
-		s.refusals.add(refusal{e.Place(), e.Name, problem, cmp.Or(f.advice, "check its spelling, or remove it")})
+		s.refusals.add(refusal{e.Place(), e.Name, problem, remedy})
+		xmaps.Put(&s.refusals.values, e.Name, e.Value)
 	case e.Name != e.Key && slices.Contains(runtimeApps, app):
 	case e.Key == "" || f.advice == "": // a parameter that matters has a key or a restriction
 		s.warn("%s: %s has no effect in Warren", e.Place(), e.Name)

@@ -33,7 +33,7 @@ func (s *Settings) Load(from conf.Sources) error {
 	}
 	err := s.load(recordLookups(file.over(from), used))
 	s.Files = append(slices.DeleteFunc(s.Files, isErlangFile), s.erlang.files...)
-	return errors.Join(s.refusals.settle(s.warn), err, file.checkFailure(s.Node.DataDir))
+	return errors.Join(s.refusals.settle(s), err, file.checkFailure(s.Node.DataDir))
 }
 
 func (s *Settings) load(from conf.Sources) error {
@@ -61,9 +61,10 @@ func (s *Settings) load(from conf.Sources) error {
 	s.warnOfOptionalClientCerts(lines)
 	s.joins()
 	s.checkDefinitionSources(lines)
+	s.table.warnOfDisplaced(lines, s.warn)
 	s.useErlangNames()
 	s.Node.Origins = s.origins()
-	return errors.Join(s.checkDiscovery(), s.complete(from), s.Node.ValidateObjectStore()) // before a URL with credentials can be shown
+	return errors.Join(s.erlang.limitVersions(s.table), s.checkDiscovery(), s.complete(from), s.Node.ValidateObjectStore()) // before a URL with credentials can be shown
 }
 
 // imageDefaults is the path of a container image's default settings. Every other configuration file overrides them.
@@ -120,6 +121,39 @@ func (t table) apply(settings []conf.Setting) error {
 		errs = append(errs, row.set(row.text(found), found[0].Place(), found[0].Key))
 	}
 	return errors.Join(errs...)
+}
+
+// warnOfDisplaced names each key whose value no setting depends on, because another key takes precedence.
+func (t table) warnOfDisplaced(lines []conf.Setting, warn func(string, ...any)) {
+	used := make(map[conf.Setting]bool)
+	for _, row := range t {
+		found := row.found(lines)
+		effective := xslices.Filter(row.patterns(), func(pattern string) bool {
+			return len(found) < 2 || row.text(withValue(found, pattern, "true")) != row.text(withValue(found, pattern, "false"))
+		})
+		applies := func(line conf.Setting) bool {
+			return slices.ContainsFunc(effective, func(pattern string) bool { return conf.Matches(pattern, line.Key) })
+		}
+		winner := xslices.Find(found, applies)
+		for _, line := range found { // checkDefinitionSources reports the sources of definitions
+			used[line] = used[line] || applies(line) || line.Value == winner.Value || row.Flag == "definitions"
+		}
+	}
+	for _, line := range lines {
+		if isUsed, isRead := used[line]; isRead && !isUsed && line.File != imageDefaults {
+			warn("%s: the value of %s is ignored, because another key for that setting takes precedence; see warren config show", line.Place(), line.Key)
+		}
+	}
+}
+
+// withValue returns a copy of the lines in which the keys that match the pattern have another value.
+func withValue(lines []conf.Setting, pattern, value string) []conf.Setting {
+	return xslices.Map(lines, func(line conf.Setting) conf.Setting {
+		if conf.Matches(pattern, line.Key) {
+			line.Value = value
+		}
+		return line
+	})
 }
 
 // text returns the setting's unparsed value, built from the configuration lines that match its keys.

@@ -16,14 +16,14 @@ import (
 func (s *Settings) management() []Setting {
 	m := &s.Node.Management
 	return slices.Concat([]Setting{
-		{Keys: "management.tcp.port management.tcp.ip " + oldListener +
-			" management.ssl.port management.ssl.ip management.ssl.certfile", Flag: "management", Default: ":15672",
-			Value: addressOrNone(&m.Listen), Read: plainManagement,
-			Meaning: "HTTP address of the management UI and the HTTP API. With none, the API is available only over HTTPS and on the local control socket. " +
+		{Keys: plainKeys + " " + oldListener + " " + secureKeys, Flag: "management", Default: ":15672",
+			Value: addresses(&m.Listen, ""), Read: managementAddresses("management.tcp", "15672"),
+			Meaning: "HTTP addresses of the management UI and the HTTP API, comma separated. " +
+				"With none, the API is available only over HTTPS and on the local control socket. " +
 				"A configuration file that sets only the management.ssl keys also disables this listener."},
-		{Keys: "management.ssl.port management.ssl.ip management.ssl.certfile " + oldListener, Flag: "management-tls",
-			Default: "none", Value: addressOrNone(&m.TLSListen), Read: secureManagement,
-			Meaning: "HTTPS address of the management UI and the HTTP API, such as :15671."},
+		{Keys: secureKeys + " " + oldListener + " management.listener.ssl_opts.certfile " + plainKeys, Flag: "management-tls",
+			Default: "none", Value: addresses(&m.TLSListen, ""), Read: managementAddresses("management.ssl", "15671"),
+			Meaning: "HTTPS addresses of the management UI and the HTTP API, comma separated, such as :15671."},
 	}, overHTTPS("management-tls", "management HTTPS listener", &m.TLS, "management.ssl", "management.listener.ssl_opts"), []Setting{
 		{Keys: "management.path_prefix", Flag: "management-prefix", Value: text(&m.Front.Prefix),
 			Meaning: "Path prefix of the management UI and the HTTP API, such as /rabbit."},
@@ -82,32 +82,32 @@ func tags(to *map[string]string) *value[map[string]string] {
 	})
 }
 
-// oldListener lists RabbitMQ's legacy keys for the HTTP API listener. The same keys serve for plain HTTP and for TLS.
-const oldListener = "management.listener.port management.listener.ip management.listener.ssl"
+// RabbitMQ's three groups of keys for the HTTP API's listeners. The legacy group serves for plain HTTP and for TLS.
+const (
+	plainKeys   = "management.tcp.port management.tcp.ip"
+	secureKeys  = "management.ssl.port management.ssl.ip management.ssl.certfile"
+	oldListener = "management.listener.port management.listener.ip management.listener.ssl"
+)
 
-// plainManagement returns the management API's non-TLS address. As in RabbitMQ, there is none if only a TLS listener is configured.
-func plainManagement(found []conf.Setting) string {
-	read := portAndIP("15672")
-	if tcp := withPrefix("management.tcp", found); len(tcp) > 0 {
-		return read(tcp)
-	}
-	if old := withPrefix("management.listener", found); len(old) > 0 && !secured(old) {
-		return read(old)
-	}
-	return "none"
-}
-
-// secureManagement returns the HTTPS address.
-func secureManagement(found []conf.Setting) string {
-	read := portAndIP("15671")
-	if own := withPrefix("management.ssl", found); len(own) > 0 {
+// managementAddresses returns the reader of the HTTP or the HTTPS addresses. As in RabbitMQ, the legacy listener is served beside one
+// other group, but not beside both. It also yields if it has the same port, or a certificate of its own, because TLS options are shared.
+func managementAddresses(group, defaultPort string) func([]conf.Setting) string {
+	return func(found []conf.Setting) string {
+		read, own, old := portAndIP(defaultPort), withPrefix(group, found), withPrefix("management.listener", found)
+		switch isKind := len(old) > 0 && secured(old) == (group == "management.ssl"); {
+		case len(own) == 0 && isKind:
+			return read(old)
+		case len(own) == 0:
+			return "none"
+		case isKind && len(own)+len(old) == len(found) && portOf(read(own)) != portOf(read(old)) && valueOf(old, "certfile") == "":
+			return read(own) + "," + read(old)
+		}
 		return read(own)
 	}
-	if old := withPrefix("management.listener", found); secured(old) {
-		return read(old)
-	}
-	return "none"
 }
+
+// portOf returns the port of an address, with its colon.
+func portOf(address string) string { return address[strings.LastIndexByte(address, ':'):] }
 
 // secured reports whether management.listener.ssl turns TLS on. Any value other than "false" or "off" does.
 func secured(old []conf.Setting) bool {
@@ -124,9 +124,4 @@ func portAndIP(usual string) func([]conf.Setting) string {
 	return func(found []conf.Setting) string {
 		return valueOf(found, "ip") + ":" + cmp.Or(valueOf(found, "port"), usual)
 	}
-}
-
-// addressOrNone parses the address of a listener that can be disabled.
-func addressOrNone(to *string) *value[string] {
-	return address(to).withWord("none", "")
 }

@@ -20,13 +20,13 @@ func (s *Settings) monitoring() []Setting {
 	return slices.Concat([]Setting{
 		{Keys: "prometheus.tcp.port prometheus.tcp.ip prometheus.tcp.listener prometheus.ssl.port prometheus.ssl.ip prometheus.ssl.certfile",
 			Flag: "metrics", Default: ":15692",
-			Value: addressOrNone(&c.Metrics), Read: plainMetrics,
-			Meaning: "HTTP address for Prometheus metrics (/metrics) and health probes (/healthz/live, " +
+			Value: addresses(&c.Metrics, ""), Read: plainMetrics,
+			Meaning: "Comma-separated HTTP addresses for Prometheus metrics (/metrics) and health probes (/healthz/live, " +
 				"/healthz/ready, /healthz/startup). Use none to disable the listener. " +
 				"A configuration file that sets only the prometheus.ssl keys also disables it."},
 		{Keys: "prometheus.ssl.port prometheus.ssl.ip prometheus.ssl.certfile", Flag: "metrics-tls",
-			Default: "none", Value: addressOrNone(&c.MetricsTLS), Read: portAndIP("15691"),
-			Meaning: "HTTPS address for Prometheus metrics and health probes, such as :15691."},
+			Default: "none", Value: addresses(&c.MetricsTLS, ""), Read: portAndIP("15691"),
+			Meaning: "Comma-separated HTTPS addresses for Prometheus metrics and health probes, such as :15691."},
 	}, overHTTPS("metrics-tls", "metrics HTTPS listener", &c.MetricsFiles, "prometheus.ssl"), []Setting{
 		{Keys: "prometheus.path", Flag: "metrics-path", Default: "/metrics", Value: parsed(&c.MetricsPath, "path", metricsPath),
 			Meaning: "URL path of the Prometheus metrics. It does not affect the paths of the health probes."},

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -148,16 +149,22 @@ func (s *Settings) completePlugins() (errs error) {
 }
 
 // holdUnlistedListeners keeps the Erlang section of a disabled plugin from opening a port. RabbitMQ ignores such a section, so files keep
-// one long after the plugin is gone.
+// one long after the plugin is gone. Other listeners of unlisted plugins do open, with a warning.
 func (s *Settings) holdUnlistedListeners() (errs error) {
 	p := &s.Node.Protocols
 	p.Dormant = nil
+	listed := slices.Concat(s.pluginNames, plugins.WithDependencies(p.Plugins))
 	for _, row := range s.table {
-		plugin, name := pluginOf(row.setAs), s.erlang.nameOf(row)
-		if plugin == "" || name == "" || !strings.HasSuffix(row.Flag, "-listen") || slices.Contains(plugins.WithDependencies(p.Plugins), plugin) {
+		section, _, _ := strings.Cut(row.setAs, ".")
+		plugin, name, address := "rabbitmq_"+section, s.erlang.nameOf(row), row.Value.String()
+		if row.Value.Type() != "addresses" || address == "" || address == node.Nowhere || slices.Contains(listed, plugin) {
 			continue
 		}
-		if address := row.Value.String(); address == "" || address == node.Nowhere {
+		if name == "" || !plugins.IsOptional(plugin) {
+			if plugins.IsOptional(plugin) || (name != "" && section != "listeners") { // management and metrics are always on
+				s.warn("%s: %s opens a port, although the list of enabled plugins lacks %s; enable the plugin, or set %s=none",
+					row.source, cmp.Or(name, row.setAs), plugin, variableOf(row.Flag))
+			}
 			continue
 		}
 		problem := fmt.Sprintf("%s: %s opens no port, because the list of enabled plugins lacks %s", row.source, name, plugin)
@@ -184,7 +191,7 @@ func (s *Setting) sharedAddresses(lines []conf.Setting) string {
 		return ""
 	}
 	return strings.Join(slices.DeleteFunc(split(wanted), func(address string) bool {
-		port := address[strings.LastIndexByte(address, ':'):]
+		port := portOf(address)
 		return !slices.ContainsFunc(split(current), func(a string) bool { return a == address || a == port || a == "0.0.0.0"+port || a == "[::]"+port })
 	}), ",")
 }

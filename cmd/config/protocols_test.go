@@ -106,7 +106,7 @@ func TestMisconfiguredProtocolFailsTheConfigCheckButDoesNotPreventStartup(t *tes
 		"stomp.listeners.ssl.1 = 61614":                               "cannot set up TLS",
 		"mqtt.allow_anonymous = no\nmqtt.listeners.tcp.1 = 1883":      `rabbitmq.conf:1: mqtt.allow_anonymous: invalid value "no"`,
 		"stomp.default_pass = encrypted:AAAA\nweb_stomp.tcp.port = 1": "rabbitmq_stomp cannot start: /etc/rabbitmq/rabbitmq.conf:1: stomp.default_pass cannot be decrypted",
-		"web_mqtt.ssl.crl_check = true\nweb_mqtt.tcp.port = 1":        "ignoring it would weaken security",
+		"web_mqtt.ssl.crl_check = true\nweb_mqtt.ssl.verify = verify_peer\nweb_mqtt.tcp.port = 1": "ignoring it would weaken security",
 	} {
 		s, err := with(lines).load("--name", "n")
 		if err == nil {

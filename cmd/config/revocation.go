@@ -60,7 +60,9 @@ func (s *Settings) checkRevocation() (errs error) {
 		c := all[prefix]
 		switch on := c.Revocation.Check != certs.CheckNone; {
 		case on && c.Revocation.Dirs == "":
-			errs = errors.Join(errs, s.refuseCRLCheck(prefix))
+			// best_effort passes every certificate that has no list. A link's URI can turn verification on.
+			needless := c.Revocation.Check == certs.CheckBestEffort || (c.Unverified && !strings.HasPrefix(prefix, "amqp"))
+			errs = errors.Join(errs, s.refuseCRLCheck(prefix, needless))
 		case on && c.Unverified:
 			s.warn("%scrl_check applies only to certificates that are verified; set %[1]sverify = verify_peer", prefix)
 		case !on && c.Revocation.Dirs != "":
@@ -70,8 +72,8 @@ func (s *Settings) checkRevocation() (errs error) {
 	return errs
 }
 
-// refuseCRLCheck refuses a check that has no lists, and turns it off if it is waived.
-func (s *Settings) refuseCRLCheck(prefix string) error {
+// refuseCRLCheck refuses a check that has no lists, and turns it off if it is waived. A needless check would refuse no peer.
+func (s *Settings) refuseCRLCheck(prefix string, needless bool) error {
 	provider, ofProvider := "", false
 	for name := range s.Node.Auth.ProviderTLS {
 		if providerPrefix(name)+"https." == prefix {
@@ -90,13 +92,16 @@ func (s *Settings) refuseCRLCheck(prefix string) error {
 	if inTerms {
 		r.remedy = `add {crl_cache, {ssl_crl_hash_dir, {internal, [{dir, "/path"}]}}} beside it`
 	}
-	waived := slices.Contains(s.refusals.waived, r.name)
-	if strings.HasPrefix(prefix, "web_") && !waived && !inTerms { // as in earlier releases, only that plugin stays off
+	switch waived := slices.Contains(s.refusals.waived, r.name); {
+	case needless:
+		s.warn("%s: %s has no effect without revocation lists and verify_peer; %s", r.place, r.name, r.remedy)
+	case waived:
+		s.refusals.add(r)
+	case strings.HasPrefix(prefix, "web_") && !inTerms: // as in earlier releases, only that plugin stays off
 		s.markInvalid(pluginOf(prefix), r.err())
 		return nil
-	}
-	s.refusals.add(r)
-	if !waived {
+	default:
+		s.refusals.add(r)
 		return nil
 	}
 	if ofProvider {
@@ -121,11 +126,20 @@ func (s *Settings) peerVerification() map[string]tlsfiles.Client {
 	for name, c := range n.Auth.ProviderTLS {
 		files[providerPrefix(name)+"https."] = c
 	}
+	shared := n.TLS // a listener without a certificate of its own inherits these options, and can be the one that verifies clients
 	for prefix, f := range map[string]tlsfiles.Files{
-		"ssl_options.": n.TLS, "management.ssl.": n.Management.TLS, "prometheus.ssl.": n.MetricsFiles,
+		"management.ssl.": n.Management.TLS, "prometheus.ssl.": n.MetricsFiles,
 		"web_stomp.ssl.": n.Protocols.WebSTOMP.TLS, "web_mqtt.ssl.": n.Protocols.WebMQTT.TLS, "web_amqp.tls.": n.Protocols.WebAMQP.TLS,
 	} {
-		files[prefix] = tlsfiles.Client{CA: f.CA, PartialChain: f.PartialChain, Unverified: f.ClientCerts == tlsfiles.NoClientCerts, Revocation: f.Revocation}
+		if f.Cert == "" {
+			f.ClientCerts, shared.ClientCerts = max(f.ClientCerts, n.TLS.ClientCerts), max(f.ClientCerts, shared.ClientCerts)
+		}
+		files[prefix] = clientVerification(f)
 	}
+	files["ssl_options."] = clientVerification(shared)
 	return files
+}
+
+func clientVerification(f tlsfiles.Files) tlsfiles.Client {
+	return tlsfiles.Client{CA: f.CA, PartialChain: f.PartialChain, Unverified: f.ClientCerts == tlsfiles.NoClientCerts, Revocation: f.Revocation}
 }

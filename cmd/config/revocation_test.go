@@ -26,7 +26,8 @@ func TestEveryTLSPrefixHasRevocationLists(t *testing.T) {
 func TestUnusableRevocationSettingsAreReported(t *testing.T) {
 	const source = "@crl_sources.1 = dir\n@crl_sources.1.path = /no/such/directory\n"
 	for text, want := range map[string]string{
-		"@crl_check = best_effort":       "error: /etc/rabbitmq/rabbitmq.conf:1: amqp_client.ssl_options.crl_check has no revocation lists",
+		"@crl_check = best_effort":       "crl_check has no effect without revocation lists",
+		"@crl_check = peer":              "error: /etc/rabbitmq/rabbitmq.conf:1: amqp_client.ssl_options.crl_check has no revocation lists",
 		"@crl_check = maybe":             "use one of: false, true, peer, best_effort",
 		source + "@crl_sources.2 = http": "crl_sources.2 = http is not supported",
 		"@crl_sources.1 = dir":           "crl_sources.1.path to a directory",

@@ -207,6 +207,8 @@ func (s *Settings) amqpTLS() []Setting {
 			Meaning: "Maximum number of intermediate CA certificates in an AMQP client's chain (default: 10)."},
 		{Keys: "ssl_options.versions.$", Flag: "tls-versions", Default: "tlsv1.2,tlsv1.3", Read: items, Value: versions(&c.TLS.Versions),
 			Meaning: "TLS versions that the AMQP listeners accept."},
+		{Keys: "ssl.protocol_version.$ ssl.protocol_version", Read: items, Value: versions(&s.erlang.versions),
+			Meaning: "Erlang's default TLS versions. If they exclude tlsv1.2, each versions key defaults to tlsv1.3, except that of XMPP."},
 		{Keys: "ssl_options.ciphers.$", Flag: "tls-ciphers", Read: items, Value: ciphers(&c.TLS.Ciphers),
 			Meaning: "Cipher suites that the AMQP listeners accept, by their OpenSSL names " + defaultCiphers},
 		{Keys: "ssl_handshake_timeout", Flag: "tls-handshake-timeout", Default: "5s", Value: duration(&c.TLSTimeout, time.Millisecond),

@@ -22,7 +22,7 @@ func (s *Settings) checkSecurity() error {
 	}
 	s.warnOfMissingRoots()
 	s.checkTrustStore()
-	return errors.Join(s.refusals.check(s.warn), s.checkProviderURLs())
+	return errors.Join(s.refusals.check(s), s.checkProviderURLs())
 }
 
 // warnOfMissingRoots warns about each CA file that cannot verify any peer. This is not an error, because RabbitMQ also starts, and a

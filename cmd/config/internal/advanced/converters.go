@@ -23,7 +23,6 @@ func converterOf(key string) func(node) {
 		{"*.ip distribution.listener.interface log.syslog.host", host},
 		{"*.ciphers", ciphers},
 		{"*.versions *.algorithms auth_mechanisms", allowList(node.item)},
-		{"ssl.protocol_version", runtimeVersions},
 		{"*.crl_cache", revocationSources},
 		{"*.eccs *.supported_groups *.signature_algs* *.sni_hosts *.certs_keys *.cert *.key", node.whole}, // one entry, so that one waiver suffices
 		{"*.cacerts", authorities},

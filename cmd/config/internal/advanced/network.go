@@ -2,7 +2,6 @@ package advanced
 
 import (
 	"net"
-	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/internal/erlang"
@@ -101,14 +100,6 @@ func cipherSuite(n node) {
 		hash = parts["prf"]
 	}
 	n.emit(strings.ToUpper("tls_" + exchange + parts["cipher"] + "_" + hash))
-}
-
-// runtimeVersions converts the TLS versions of the whole Erlang VM. Only the exclusion of Warren's oldest version matters.
-func runtimeVersions(n node) {
-	if list, _ := n.value.(erlang.List); slices.Contains(list, any(erlang.Atom("tlsv1.2"))) {
-		n.value = erlang.Atom("tlsv1.2")
-	}
-	n.emit(strings.Trim(erlang.Format(n.value), "'"))
 }
 
 // revocationSources converts {Module, {internal, [{dir, Path}, {http, Timeout}]}}.

@@ -34,6 +34,8 @@ var (
 	shellExport        = regexp.MustCompile(`^export[ \t]+((?:[A-Za-z_]\w*[ \t]*)+(?m:$))?`)
 	shellVariable      = regexp.MustCompile(`^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:(:?-)([^{}$"'\\` + "`" + `\n]*))?\})`)
 	shellHostname      = regexp.MustCompile("^(?:\\$\\(|`) *(?:(?:/usr)?/bin/)?hostname(?: +(?:(-s|-f)|-(-s)hort|-(-f)qdn))? *[)`]")
+	shellCommand       = regexp.MustCompile("^(?:\\$\\((?:[^()]|\\((?:[^()]|\\([^()]*\\))*\\))*\\)|`[^`]*`)")
+	erlangCount        = regexp.MustCompile(`\+(?:S[A-Za-z]*|[APQet]|zdbbl) *(?:\d+:)?$`) // a flag of the VM, up to one of its numbers
 	shellBlockWord     = regexp.MustCompile(`(?:^|[;&|])\s*(?:(?:then|else|do)\s+)?(?:(if|case|for|while|until)|(fi|esac|done))\b|(?:^|[\s)])(\{)(?:\s|$)|(?:^|[\s;])(\})`)
 
 	errShellCommand   = errors.New("it is not a plain assignment, such as NAME=value or NAME=\"two words\"")
@@ -104,7 +106,7 @@ func (f *File) statement(at conf.Setting, inBlock bool) error {
 		}
 		if m != nil {
 			f.rest = f.rest[len(m[0]):]
-			value, err := f.word()
+			value, err := f.word(m[1])
 			at.Key, at.Value = m[1], value
 			f.Unknown[at.Key] = true // shells disagree on whether the rest of the statement sees this value
 			found, failed = append(found, at), cmp.Or(failed, err)
@@ -123,8 +125,8 @@ func (f *File) statement(at conf.Setting, inBlock bool) error {
 	return nil
 }
 
-// word evaluates one value. After an error it still reads to the end of the value, so that quoted lines are not taken for statements.
-func (f *File) word() (_ string, failed error) {
+// word evaluates a variable's value. After an error it still reads to the end of the value, so that quoted lines are not taken for statements.
+func (f *File) word(name string) (_ string, failed error) {
 	var value strings.Builder
 	if home, _ := f.Environment("HOME"); home != "" && strings.HasPrefix(f.rest, "~/") {
 		value.WriteString(home)
@@ -144,6 +146,9 @@ func (f *File) word() (_ string, failed error) {
 		case c == '$' || c == '`':
 			var err error
 			text, size, err = f.expansion()
+			if err != nil && size > 1 && strings.HasSuffix(name, "_ARGS") && erlangCount.MatchString(value.String()[max(0, value.Len()-16):]) {
+				text, err = "0", nil // Warren ignores such a flag, whatever its value
+			}
 			failed = cmp.Or(failed, err)
 		case quote == 0 && strings.Contains("&|<>()", text):
 			failed = cmp.Or(failed, errShellCommand)
@@ -167,7 +172,7 @@ func (f *File) expansion() (value string, size int, err error) {
 	}
 	m := shellVariable.FindStringSubmatch(f.rest)
 	if m == nil {
-		return "", 1, errShellExpansion
+		return "", max(1, len(shellCommand.FindString(f.rest))), errShellExpansion
 	}
 	name := m[1] + m[2]
 	f.Expanded[name] = true
