@@ -181,3 +181,23 @@ func BenchmarkLookupTable(b *testing.B) {
 		LookupTable(raw, "BCC")
 	}
 }
+
+// BenchmarkMethods covers the general codec with the two methods that a shovel needs for each message.
+func BenchmarkMethods(b *testing.B) {
+	b.Run("append basic.publish", func(b *testing.B) {
+		var dst []byte
+		b.ReportAllocs()
+		for b.Loop() {
+			dst = AppendMethodFrame(dst[:0], 1, &BasicPublish{Exchange: "amq.topic", RoutingKey: "orders.created.eu"})
+		}
+	})
+	b.Run("parse basic.deliver", func(b *testing.B) {
+		payload := payloadOf(AppendDeliver(nil, 1, "amq.ctag-5", 77, false, "amq.topic", "orders.created.eu"))
+		b.ReportAllocs()
+		for b.Loop() {
+			if _, err := ParseMethod(payload); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
+}

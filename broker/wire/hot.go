@@ -1,6 +1,6 @@
 package wire
 
-// This file has allocation-free codecs for the AMQP methods on the per-message path.
+// This file has allocation-free codecs for the AMQP methods on the per-message path. They bypass coder, which branches for each field.
 
 // Decode decodes a basic.publish payload, overwriting all fields of m. The exchange and routing key are interned.
 func (m *BasicPublish) Decode(payload []byte, in *Interner) error {
@@ -9,7 +9,11 @@ func (m *BasicPublish) Decode(payload []byte, in *Interner) error {
 		return err
 	}
 	d.interner = in
-	m.decode(&d)
+	m.Reserved1 = d.short()
+	m.Exchange = d.shortstr()
+	m.RoutingKey = d.messageKey()
+	bits := d.octet()
+	m.Mandatory, m.Immediate = bits&1 != 0, bits&2 != 0
 	return d.finish(KeyBasicPublish, payload)
 }
 
@@ -19,7 +23,8 @@ func (m *BasicAck) Decode(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	m.decode(&d)
+	m.DeliveryTag = d.longlong()
+	m.Multiple = d.octet()&1 != 0
 	return d.finish(KeyBasicAck, payload)
 }
 
@@ -33,23 +38,25 @@ func begin(payload []byte, key MethodKey) (decoder, error) {
 
 // AppendDeliver appends the method frame of basic.deliver.
 func AppendDeliver(dst []byte, channel uint16, consumerTag string, deliveryTag uint64, redelivered bool, exchange, routingKey string) []byte {
-	m := BasicDeliver{ConsumerTag: consumerTag, DeliveryTag: deliveryTag, Redelivered: redelivered, Exchange: exchange, RoutingKey: routingKey}
 	start := len(dst)
-	return endFrame(m.append(beginMethod(dst, channel, KeyBasicDeliver)), start)
+	dst = appendShortstr(beginMethod(dst, channel, KeyBasicDeliver), consumerTag)
+	dst = append(appendLonglong(dst, deliveryTag), bit(redelivered))
+	dst = appendShortstr(dst, exchange)
+	return endFrame(appendShortstr(dst, routingKey), start)
 }
 
 // AppendAck appends the method frame of basic.ack: a publisher's confirm.
 func AppendAck(dst []byte, channel uint16, deliveryTag uint64, multiple bool) []byte {
-	m := BasicAck{DeliveryTag: deliveryTag, Multiple: multiple}
 	start := len(dst)
-	return endFrame(m.append(beginMethod(dst, channel, KeyBasicAck)), start)
+	dst = appendLonglong(beginMethod(dst, channel, KeyBasicAck), deliveryTag)
+	return endFrame(append(dst, bit(multiple)), start)
 }
 
 // AppendNack appends the method frame of basic.nack: a negative publisher confirm.
 func AppendNack(dst []byte, channel uint16, deliveryTag uint64, multiple bool) []byte {
-	m := BasicNack{DeliveryTag: deliveryTag, Multiple: multiple}
 	start := len(dst)
-	return endFrame(m.append(beginMethod(dst, channel, KeyBasicNack)), start)
+	dst = appendLonglong(beginMethod(dst, channel, KeyBasicNack), deliveryTag)
+	return endFrame(append(dst, bit(multiple)), start)
 }
 
 // beginMethod appends a method frame's header, class ID and method ID.

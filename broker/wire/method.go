@@ -16,8 +16,7 @@ type Method interface {
 	// Name returns the method's name in the specification, such as "queue.declare".
 	Name() string
 
-	decode(*decoder)
-	append([]byte) []byte
+	fields(coder) coder
 }
 
 // MethodKey packs a class ID and a method ID as class<<16 | method.
@@ -44,7 +43,7 @@ func ParseMethod(payload []byte) (Method, error) {
 		return nil, &Error{Code: CommandInvalid, Text: fmt.Sprintf("unknown method {%d,%d}", class, method), ClassID: class, MethodID: method}
 	}
 	d := decoder{b: payload[methodHeaderSize:]}
-	m.decode(&d)
+	m.fields(coder{in: &d})
 	if err := d.finish(key, payload); err != nil {
 		return nil, err
 	}
@@ -58,7 +57,7 @@ func AppendMethodFrame(dst []byte, channel uint16, m Method) []byte {
 	dst = beginFrame(dst, FrameMethod, channel)
 	class, method := m.ID()
 	dst = appendShort(appendShort(dst, class), method)
-	return endFrame(m.append(dst), start)
+	return endFrame(m.fields(coder{out: dst}).out, start)
 }
 
 // finish returns a RabbitMQ-compatible error if decoding failed or did not consume the whole payload.

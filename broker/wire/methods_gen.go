@@ -238,20 +238,13 @@ func (*ConnectionStart) ID() (class, method uint16) { return 10, 10 }
 // Name returns "connection.start".
 func (*ConnectionStart) Name() string { return "connection.start" }
 
-func (m *ConnectionStart) decode(d *decoder) {
-	m.VersionMajor = d.octet()
-	m.VersionMinor = d.octet()
-	m.ServerProperties = d.table()
-	m.Mechanisms = d.longstr()
-	m.Locales = d.longstr()
-}
-
-func (m *ConnectionStart) append(b []byte) []byte {
-	b = appendOctet(b, m.VersionMajor)
-	b = appendOctet(b, m.VersionMinor)
-	b = appendTable(b, m.ServerProperties)
-	b = appendLongstr(b, m.Mechanisms)
-	return appendLongstr(b, m.Locales)
+func (m *ConnectionStart) fields(c coder) coder {
+	c.octet(&m.VersionMajor)
+	c.octet(&m.VersionMinor)
+	c.table(&m.ServerProperties)
+	c.longstr(&m.Mechanisms)
+	c.longstr(&m.Locales)
+	return c
 }
 
 // ConnectionStartOk is connection.start-ok.
@@ -268,18 +261,12 @@ func (*ConnectionStartOk) ID() (class, method uint16) { return 10, 11 }
 // Name returns "connection.start-ok".
 func (*ConnectionStartOk) Name() string { return "connection.start-ok" }
 
-func (m *ConnectionStartOk) decode(d *decoder) {
-	m.ClientProperties = d.table()
-	m.Mechanism = d.shortstr()
-	m.Response = d.bytes()
-	m.Locale = d.shortstr()
-}
-
-func (m *ConnectionStartOk) append(b []byte) []byte {
-	b = appendTable(b, m.ClientProperties)
-	b = appendShortstr(b, m.Mechanism)
-	b = appendBytes(b, m.Response)
-	return appendShortstr(b, m.Locale)
+func (m *ConnectionStartOk) fields(c coder) coder {
+	c.table(&m.ClientProperties)
+	c.shortstr(&m.Mechanism)
+	c.bytes(&m.Response)
+	c.shortstr(&m.Locale)
+	return c
 }
 
 // ConnectionSecure is connection.secure.
@@ -293,12 +280,9 @@ func (*ConnectionSecure) ID() (class, method uint16) { return 10, 20 }
 // Name returns "connection.secure".
 func (*ConnectionSecure) Name() string { return "connection.secure" }
 
-func (m *ConnectionSecure) decode(d *decoder) {
-	m.Challenge = d.bytes()
-}
-
-func (m *ConnectionSecure) append(b []byte) []byte {
-	return appendBytes(b, m.Challenge)
+func (m *ConnectionSecure) fields(c coder) coder {
+	c.bytes(&m.Challenge)
+	return c
 }
 
 // ConnectionSecureOk is connection.secure-ok.
@@ -312,12 +296,9 @@ func (*ConnectionSecureOk) ID() (class, method uint16) { return 10, 21 }
 // Name returns "connection.secure-ok".
 func (*ConnectionSecureOk) Name() string { return "connection.secure-ok" }
 
-func (m *ConnectionSecureOk) decode(d *decoder) {
-	m.Response = d.bytes()
-}
-
-func (m *ConnectionSecureOk) append(b []byte) []byte {
-	return appendBytes(b, m.Response)
+func (m *ConnectionSecureOk) fields(c coder) coder {
+	c.bytes(&m.Response)
+	return c
 }
 
 // ConnectionTune is connection.tune.
@@ -333,16 +314,11 @@ func (*ConnectionTune) ID() (class, method uint16) { return 10, 30 }
 // Name returns "connection.tune".
 func (*ConnectionTune) Name() string { return "connection.tune" }
 
-func (m *ConnectionTune) decode(d *decoder) {
-	m.ChannelMax = d.short()
-	m.FrameMax = d.long()
-	m.Heartbeat = d.short()
-}
-
-func (m *ConnectionTune) append(b []byte) []byte {
-	b = appendShort(b, m.ChannelMax)
-	b = appendLong(b, m.FrameMax)
-	return appendShort(b, m.Heartbeat)
+func (m *ConnectionTune) fields(c coder) coder {
+	c.short(&m.ChannelMax)
+	c.long(&m.FrameMax)
+	c.short(&m.Heartbeat)
+	return c
 }
 
 // ConnectionTuneOk is connection.tune-ok.
@@ -358,16 +334,11 @@ func (*ConnectionTuneOk) ID() (class, method uint16) { return 10, 31 }
 // Name returns "connection.tune-ok".
 func (*ConnectionTuneOk) Name() string { return "connection.tune-ok" }
 
-func (m *ConnectionTuneOk) decode(d *decoder) {
-	m.ChannelMax = d.short()
-	m.FrameMax = d.long()
-	m.Heartbeat = d.short()
-}
-
-func (m *ConnectionTuneOk) append(b []byte) []byte {
-	b = appendShort(b, m.ChannelMax)
-	b = appendLong(b, m.FrameMax)
-	return appendShort(b, m.Heartbeat)
+func (m *ConnectionTuneOk) fields(c coder) coder {
+	c.short(&m.ChannelMax)
+	c.long(&m.FrameMax)
+	c.short(&m.Heartbeat)
+	return c
 }
 
 // ConnectionOpen is connection.open.
@@ -383,16 +354,11 @@ func (*ConnectionOpen) ID() (class, method uint16) { return 10, 40 }
 // Name returns "connection.open".
 func (*ConnectionOpen) Name() string { return "connection.open" }
 
-func (m *ConnectionOpen) decode(d *decoder) {
-	m.VirtualHost = d.shortstr()
-	m.Reserved1 = d.shortstr()
-	m.Reserved2 = d.octet()&1 != 0
-}
-
-func (m *ConnectionOpen) append(b []byte) []byte {
-	b = appendShortstr(b, m.VirtualHost)
-	b = appendShortstr(b, m.Reserved1)
-	return append(b, bit(m.Reserved2))
+func (m *ConnectionOpen) fields(c coder) coder {
+	c.shortstr(&m.VirtualHost)
+	c.shortstr(&m.Reserved1)
+	c.bits(&m.Reserved2)
+	return c
 }
 
 // ConnectionOpenOk is connection.open-ok.
@@ -406,12 +372,9 @@ func (*ConnectionOpenOk) ID() (class, method uint16) { return 10, 41 }
 // Name returns "connection.open-ok".
 func (*ConnectionOpenOk) Name() string { return "connection.open-ok" }
 
-func (m *ConnectionOpenOk) decode(d *decoder) {
-	m.Reserved1 = d.shortstr()
-}
-
-func (m *ConnectionOpenOk) append(b []byte) []byte {
-	return appendShortstr(b, m.Reserved1)
+func (m *ConnectionOpenOk) fields(c coder) coder {
+	c.shortstr(&m.Reserved1)
+	return c
 }
 
 // ConnectionClose is connection.close.
@@ -428,18 +391,12 @@ func (*ConnectionClose) ID() (class, method uint16) { return 10, 50 }
 // Name returns "connection.close".
 func (*ConnectionClose) Name() string { return "connection.close" }
 
-func (m *ConnectionClose) decode(d *decoder) {
-	m.ReplyCode = d.short()
-	m.ReplyText = d.shortstr()
-	m.ClassID = d.short()
-	m.MethodID = d.short()
-}
-
-func (m *ConnectionClose) append(b []byte) []byte {
-	b = appendShort(b, m.ReplyCode)
-	b = appendShortstr(b, m.ReplyText)
-	b = appendShort(b, m.ClassID)
-	return appendShort(b, m.MethodID)
+func (m *ConnectionClose) fields(c coder) coder {
+	c.short(&m.ReplyCode)
+	c.shortstr(&m.ReplyText)
+	c.short(&m.ClassID)
+	c.short(&m.MethodID)
+	return c
 }
 
 // ConnectionCloseOk is connection.close-ok.
@@ -451,9 +408,7 @@ func (*ConnectionCloseOk) ID() (class, method uint16) { return 10, 51 }
 // Name returns "connection.close-ok".
 func (*ConnectionCloseOk) Name() string { return "connection.close-ok" }
 
-func (*ConnectionCloseOk) decode(*decoder) {}
-
-func (*ConnectionCloseOk) append(b []byte) []byte { return b }
+func (*ConnectionCloseOk) fields(c coder) coder { return c }
 
 // ConnectionBlocked is connection.blocked.
 type ConnectionBlocked struct {
@@ -466,12 +421,9 @@ func (*ConnectionBlocked) ID() (class, method uint16) { return 10, 60 }
 // Name returns "connection.blocked".
 func (*ConnectionBlocked) Name() string { return "connection.blocked" }
 
-func (m *ConnectionBlocked) decode(d *decoder) {
-	m.Reason = d.shortstr()
-}
-
-func (m *ConnectionBlocked) append(b []byte) []byte {
-	return appendShortstr(b, m.Reason)
+func (m *ConnectionBlocked) fields(c coder) coder {
+	c.shortstr(&m.Reason)
+	return c
 }
 
 // ConnectionUnblocked is connection.unblocked.
@@ -483,9 +435,7 @@ func (*ConnectionUnblocked) ID() (class, method uint16) { return 10, 61 }
 // Name returns "connection.unblocked".
 func (*ConnectionUnblocked) Name() string { return "connection.unblocked" }
 
-func (*ConnectionUnblocked) decode(*decoder) {}
-
-func (*ConnectionUnblocked) append(b []byte) []byte { return b }
+func (*ConnectionUnblocked) fields(c coder) coder { return c }
 
 // ConnectionUpdateSecret is connection.update-secret.
 type ConnectionUpdateSecret struct {
@@ -499,14 +449,10 @@ func (*ConnectionUpdateSecret) ID() (class, method uint16) { return 10, 70 }
 // Name returns "connection.update-secret".
 func (*ConnectionUpdateSecret) Name() string { return "connection.update-secret" }
 
-func (m *ConnectionUpdateSecret) decode(d *decoder) {
-	m.NewSecret = d.longstr()
-	m.Reason = d.shortstr()
-}
-
-func (m *ConnectionUpdateSecret) append(b []byte) []byte {
-	b = appendLongstr(b, m.NewSecret)
-	return appendShortstr(b, m.Reason)
+func (m *ConnectionUpdateSecret) fields(c coder) coder {
+	c.longstr(&m.NewSecret)
+	c.shortstr(&m.Reason)
+	return c
 }
 
 // ConnectionUpdateSecretOk is connection.update-secret-ok.
@@ -518,9 +464,7 @@ func (*ConnectionUpdateSecretOk) ID() (class, method uint16) { return 10, 71 }
 // Name returns "connection.update-secret-ok".
 func (*ConnectionUpdateSecretOk) Name() string { return "connection.update-secret-ok" }
 
-func (*ConnectionUpdateSecretOk) decode(*decoder) {}
-
-func (*ConnectionUpdateSecretOk) append(b []byte) []byte { return b }
+func (*ConnectionUpdateSecretOk) fields(c coder) coder { return c }
 
 // ChannelOpen is channel.open.
 type ChannelOpen struct {
@@ -533,12 +477,9 @@ func (*ChannelOpen) ID() (class, method uint16) { return 20, 10 }
 // Name returns "channel.open".
 func (*ChannelOpen) Name() string { return "channel.open" }
 
-func (m *ChannelOpen) decode(d *decoder) {
-	m.Reserved1 = d.shortstr()
-}
-
-func (m *ChannelOpen) append(b []byte) []byte {
-	return appendShortstr(b, m.Reserved1)
+func (m *ChannelOpen) fields(c coder) coder {
+	c.shortstr(&m.Reserved1)
+	return c
 }
 
 // ChannelOpenOk is channel.open-ok.
@@ -552,12 +493,9 @@ func (*ChannelOpenOk) ID() (class, method uint16) { return 20, 11 }
 // Name returns "channel.open-ok".
 func (*ChannelOpenOk) Name() string { return "channel.open-ok" }
 
-func (m *ChannelOpenOk) decode(d *decoder) {
-	m.Reserved1 = d.longstr()
-}
-
-func (m *ChannelOpenOk) append(b []byte) []byte {
-	return appendLongstr(b, m.Reserved1)
+func (m *ChannelOpenOk) fields(c coder) coder {
+	c.longstr(&m.Reserved1)
+	return c
 }
 
 // ChannelFlow is channel.flow.
@@ -571,12 +509,9 @@ func (*ChannelFlow) ID() (class, method uint16) { return 20, 20 }
 // Name returns "channel.flow".
 func (*ChannelFlow) Name() string { return "channel.flow" }
 
-func (m *ChannelFlow) decode(d *decoder) {
-	m.Active = d.octet()&1 != 0
-}
-
-func (m *ChannelFlow) append(b []byte) []byte {
-	return append(b, bit(m.Active))
+func (m *ChannelFlow) fields(c coder) coder {
+	c.bits(&m.Active)
+	return c
 }
 
 // ChannelFlowOk is channel.flow-ok.
@@ -590,12 +525,9 @@ func (*ChannelFlowOk) ID() (class, method uint16) { return 20, 21 }
 // Name returns "channel.flow-ok".
 func (*ChannelFlowOk) Name() string { return "channel.flow-ok" }
 
-func (m *ChannelFlowOk) decode(d *decoder) {
-	m.Active = d.octet()&1 != 0
-}
-
-func (m *ChannelFlowOk) append(b []byte) []byte {
-	return append(b, bit(m.Active))
+func (m *ChannelFlowOk) fields(c coder) coder {
+	c.bits(&m.Active)
+	return c
 }
 
 // ChannelClose is channel.close.
@@ -612,18 +544,12 @@ func (*ChannelClose) ID() (class, method uint16) { return 20, 40 }
 // Name returns "channel.close".
 func (*ChannelClose) Name() string { return "channel.close" }
 
-func (m *ChannelClose) decode(d *decoder) {
-	m.ReplyCode = d.short()
-	m.ReplyText = d.shortstr()
-	m.ClassID = d.short()
-	m.MethodID = d.short()
-}
-
-func (m *ChannelClose) append(b []byte) []byte {
-	b = appendShort(b, m.ReplyCode)
-	b = appendShortstr(b, m.ReplyText)
-	b = appendShort(b, m.ClassID)
-	return appendShort(b, m.MethodID)
+func (m *ChannelClose) fields(c coder) coder {
+	c.short(&m.ReplyCode)
+	c.shortstr(&m.ReplyText)
+	c.short(&m.ClassID)
+	c.short(&m.MethodID)
+	return c
 }
 
 // ChannelCloseOk is channel.close-ok.
@@ -635,9 +561,7 @@ func (*ChannelCloseOk) ID() (class, method uint16) { return 20, 41 }
 // Name returns "channel.close-ok".
 func (*ChannelCloseOk) Name() string { return "channel.close-ok" }
 
-func (*ChannelCloseOk) decode(*decoder) {}
-
-func (*ChannelCloseOk) append(b []byte) []byte { return b }
+func (*ChannelCloseOk) fields(c coder) coder { return c }
 
 // AccessRequest is access.request.
 type AccessRequest struct {
@@ -655,19 +579,10 @@ func (*AccessRequest) ID() (class, method uint16) { return 30, 10 }
 // Name returns "access.request".
 func (*AccessRequest) Name() string { return "access.request" }
 
-func (m *AccessRequest) decode(d *decoder) {
-	m.Realm = d.shortstr()
-	bits := d.octet()
-	m.Exclusive = bits&1 != 0
-	m.Passive = bits&2 != 0
-	m.Active = bits&4 != 0
-	m.Write = bits&8 != 0
-	m.Read = bits&16 != 0
-}
-
-func (m *AccessRequest) append(b []byte) []byte {
-	b = appendShortstr(b, m.Realm)
-	return append(b, bit(m.Exclusive)|bit(m.Passive)<<1|bit(m.Active)<<2|bit(m.Write)<<3|bit(m.Read)<<4)
+func (m *AccessRequest) fields(c coder) coder {
+	c.shortstr(&m.Realm)
+	c.bits(&m.Exclusive, &m.Passive, &m.Active, &m.Write, &m.Read)
+	return c
 }
 
 // AccessRequestOk is access.request-ok.
@@ -681,12 +596,9 @@ func (*AccessRequestOk) ID() (class, method uint16) { return 30, 11 }
 // Name returns "access.request-ok".
 func (*AccessRequestOk) Name() string { return "access.request-ok" }
 
-func (m *AccessRequestOk) decode(d *decoder) {
-	m.Ticket = d.short()
-}
-
-func (m *AccessRequestOk) append(b []byte) []byte {
-	return appendShort(b, m.Ticket)
+func (m *AccessRequestOk) fields(c coder) coder {
+	c.short(&m.Ticket)
+	return c
 }
 
 // ExchangeDeclare is exchange.declare.
@@ -708,25 +620,13 @@ func (*ExchangeDeclare) ID() (class, method uint16) { return 40, 10 }
 // Name returns "exchange.declare".
 func (*ExchangeDeclare) Name() string { return "exchange.declare" }
 
-func (m *ExchangeDeclare) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Exchange = d.shortstr()
-	m.Type = d.shortstr()
-	bits := d.octet()
-	m.Passive = bits&1 != 0
-	m.Durable = bits&2 != 0
-	m.AutoDelete = bits&4 != 0
-	m.Internal = bits&8 != 0
-	m.NoWait = bits&16 != 0
-	m.Arguments = d.table()
-}
-
-func (m *ExchangeDeclare) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Exchange)
-	b = appendShortstr(b, m.Type)
-	b = append(b, bit(m.Passive)|bit(m.Durable)<<1|bit(m.AutoDelete)<<2|bit(m.Internal)<<3|bit(m.NoWait)<<4)
-	return appendTable(b, m.Arguments)
+func (m *ExchangeDeclare) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Exchange)
+	c.shortstr(&m.Type)
+	c.bits(&m.Passive, &m.Durable, &m.AutoDelete, &m.Internal, &m.NoWait)
+	c.table(&m.Arguments)
+	return c
 }
 
 // ExchangeDeclareOk is exchange.declare-ok.
@@ -738,9 +638,7 @@ func (*ExchangeDeclareOk) ID() (class, method uint16) { return 40, 11 }
 // Name returns "exchange.declare-ok".
 func (*ExchangeDeclareOk) Name() string { return "exchange.declare-ok" }
 
-func (*ExchangeDeclareOk) decode(*decoder) {}
-
-func (*ExchangeDeclareOk) append(b []byte) []byte { return b }
+func (*ExchangeDeclareOk) fields(c coder) coder { return c }
 
 // ExchangeDelete is exchange.delete.
 type ExchangeDelete struct {
@@ -756,18 +654,11 @@ func (*ExchangeDelete) ID() (class, method uint16) { return 40, 20 }
 // Name returns "exchange.delete".
 func (*ExchangeDelete) Name() string { return "exchange.delete" }
 
-func (m *ExchangeDelete) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Exchange = d.shortstr()
-	bits := d.octet()
-	m.IfUnused = bits&1 != 0
-	m.NoWait = bits&2 != 0
-}
-
-func (m *ExchangeDelete) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Exchange)
-	return append(b, bit(m.IfUnused)|bit(m.NoWait)<<1)
+func (m *ExchangeDelete) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Exchange)
+	c.bits(&m.IfUnused, &m.NoWait)
+	return c
 }
 
 // ExchangeDeleteOk is exchange.delete-ok.
@@ -779,9 +670,7 @@ func (*ExchangeDeleteOk) ID() (class, method uint16) { return 40, 21 }
 // Name returns "exchange.delete-ok".
 func (*ExchangeDeleteOk) Name() string { return "exchange.delete-ok" }
 
-func (*ExchangeDeleteOk) decode(*decoder) {}
-
-func (*ExchangeDeleteOk) append(b []byte) []byte { return b }
+func (*ExchangeDeleteOk) fields(c coder) coder { return c }
 
 // ExchangeBind is exchange.bind.
 type ExchangeBind struct {
@@ -799,22 +688,14 @@ func (*ExchangeBind) ID() (class, method uint16) { return 40, 30 }
 // Name returns "exchange.bind".
 func (*ExchangeBind) Name() string { return "exchange.bind" }
 
-func (m *ExchangeBind) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Destination = d.shortstr()
-	m.Source = d.shortstr()
-	m.RoutingKey = d.shortstr()
-	m.NoWait = d.octet()&1 != 0
-	m.Arguments = d.table()
-}
-
-func (m *ExchangeBind) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Destination)
-	b = appendShortstr(b, m.Source)
-	b = appendShortstr(b, m.RoutingKey)
-	b = append(b, bit(m.NoWait))
-	return appendTable(b, m.Arguments)
+func (m *ExchangeBind) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Destination)
+	c.shortstr(&m.Source)
+	c.shortstr(&m.RoutingKey)
+	c.bits(&m.NoWait)
+	c.table(&m.Arguments)
+	return c
 }
 
 // ExchangeBindOk is exchange.bind-ok.
@@ -826,9 +707,7 @@ func (*ExchangeBindOk) ID() (class, method uint16) { return 40, 31 }
 // Name returns "exchange.bind-ok".
 func (*ExchangeBindOk) Name() string { return "exchange.bind-ok" }
 
-func (*ExchangeBindOk) decode(*decoder) {}
-
-func (*ExchangeBindOk) append(b []byte) []byte { return b }
+func (*ExchangeBindOk) fields(c coder) coder { return c }
 
 // ExchangeUnbind is exchange.unbind.
 type ExchangeUnbind struct {
@@ -846,22 +725,14 @@ func (*ExchangeUnbind) ID() (class, method uint16) { return 40, 40 }
 // Name returns "exchange.unbind".
 func (*ExchangeUnbind) Name() string { return "exchange.unbind" }
 
-func (m *ExchangeUnbind) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Destination = d.shortstr()
-	m.Source = d.shortstr()
-	m.RoutingKey = d.shortstr()
-	m.NoWait = d.octet()&1 != 0
-	m.Arguments = d.table()
-}
-
-func (m *ExchangeUnbind) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Destination)
-	b = appendShortstr(b, m.Source)
-	b = appendShortstr(b, m.RoutingKey)
-	b = append(b, bit(m.NoWait))
-	return appendTable(b, m.Arguments)
+func (m *ExchangeUnbind) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Destination)
+	c.shortstr(&m.Source)
+	c.shortstr(&m.RoutingKey)
+	c.bits(&m.NoWait)
+	c.table(&m.Arguments)
+	return c
 }
 
 // ExchangeUnbindOk is exchange.unbind-ok.
@@ -873,9 +744,7 @@ func (*ExchangeUnbindOk) ID() (class, method uint16) { return 40, 51 }
 // Name returns "exchange.unbind-ok".
 func (*ExchangeUnbindOk) Name() string { return "exchange.unbind-ok" }
 
-func (*ExchangeUnbindOk) decode(*decoder) {}
-
-func (*ExchangeUnbindOk) append(b []byte) []byte { return b }
+func (*ExchangeUnbindOk) fields(c coder) coder { return c }
 
 // QueueDeclare is queue.declare.
 type QueueDeclare struct {
@@ -895,23 +764,12 @@ func (*QueueDeclare) ID() (class, method uint16) { return 50, 10 }
 // Name returns "queue.declare".
 func (*QueueDeclare) Name() string { return "queue.declare" }
 
-func (m *QueueDeclare) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Queue = d.shortstr()
-	bits := d.octet()
-	m.Passive = bits&1 != 0
-	m.Durable = bits&2 != 0
-	m.Exclusive = bits&4 != 0
-	m.AutoDelete = bits&8 != 0
-	m.NoWait = bits&16 != 0
-	m.Arguments = d.table()
-}
-
-func (m *QueueDeclare) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Queue)
-	b = append(b, bit(m.Passive)|bit(m.Durable)<<1|bit(m.Exclusive)<<2|bit(m.AutoDelete)<<3|bit(m.NoWait)<<4)
-	return appendTable(b, m.Arguments)
+func (m *QueueDeclare) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Queue)
+	c.bits(&m.Passive, &m.Durable, &m.Exclusive, &m.AutoDelete, &m.NoWait)
+	c.table(&m.Arguments)
+	return c
 }
 
 // QueueDeclareOk is queue.declare-ok.
@@ -927,16 +785,11 @@ func (*QueueDeclareOk) ID() (class, method uint16) { return 50, 11 }
 // Name returns "queue.declare-ok".
 func (*QueueDeclareOk) Name() string { return "queue.declare-ok" }
 
-func (m *QueueDeclareOk) decode(d *decoder) {
-	m.Queue = d.shortstr()
-	m.MessageCount = d.long()
-	m.ConsumerCount = d.long()
-}
-
-func (m *QueueDeclareOk) append(b []byte) []byte {
-	b = appendShortstr(b, m.Queue)
-	b = appendLong(b, m.MessageCount)
-	return appendLong(b, m.ConsumerCount)
+func (m *QueueDeclareOk) fields(c coder) coder {
+	c.shortstr(&m.Queue)
+	c.long(&m.MessageCount)
+	c.long(&m.ConsumerCount)
+	return c
 }
 
 // QueueBind is queue.bind.
@@ -955,22 +808,14 @@ func (*QueueBind) ID() (class, method uint16) { return 50, 20 }
 // Name returns "queue.bind".
 func (*QueueBind) Name() string { return "queue.bind" }
 
-func (m *QueueBind) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Queue = d.shortstr()
-	m.Exchange = d.shortstr()
-	m.RoutingKey = d.shortstr()
-	m.NoWait = d.octet()&1 != 0
-	m.Arguments = d.table()
-}
-
-func (m *QueueBind) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Queue)
-	b = appendShortstr(b, m.Exchange)
-	b = appendShortstr(b, m.RoutingKey)
-	b = append(b, bit(m.NoWait))
-	return appendTable(b, m.Arguments)
+func (m *QueueBind) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Queue)
+	c.shortstr(&m.Exchange)
+	c.shortstr(&m.RoutingKey)
+	c.bits(&m.NoWait)
+	c.table(&m.Arguments)
+	return c
 }
 
 // QueueBindOk is queue.bind-ok.
@@ -982,9 +827,7 @@ func (*QueueBindOk) ID() (class, method uint16) { return 50, 21 }
 // Name returns "queue.bind-ok".
 func (*QueueBindOk) Name() string { return "queue.bind-ok" }
 
-func (*QueueBindOk) decode(*decoder) {}
-
-func (*QueueBindOk) append(b []byte) []byte { return b }
+func (*QueueBindOk) fields(c coder) coder { return c }
 
 // QueueUnbind is queue.unbind.
 type QueueUnbind struct {
@@ -1001,20 +844,13 @@ func (*QueueUnbind) ID() (class, method uint16) { return 50, 50 }
 // Name returns "queue.unbind".
 func (*QueueUnbind) Name() string { return "queue.unbind" }
 
-func (m *QueueUnbind) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Queue = d.shortstr()
-	m.Exchange = d.shortstr()
-	m.RoutingKey = d.shortstr()
-	m.Arguments = d.table()
-}
-
-func (m *QueueUnbind) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Queue)
-	b = appendShortstr(b, m.Exchange)
-	b = appendShortstr(b, m.RoutingKey)
-	return appendTable(b, m.Arguments)
+func (m *QueueUnbind) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Queue)
+	c.shortstr(&m.Exchange)
+	c.shortstr(&m.RoutingKey)
+	c.table(&m.Arguments)
+	return c
 }
 
 // QueueUnbindOk is queue.unbind-ok.
@@ -1026,9 +862,7 @@ func (*QueueUnbindOk) ID() (class, method uint16) { return 50, 51 }
 // Name returns "queue.unbind-ok".
 func (*QueueUnbindOk) Name() string { return "queue.unbind-ok" }
 
-func (*QueueUnbindOk) decode(*decoder) {}
-
-func (*QueueUnbindOk) append(b []byte) []byte { return b }
+func (*QueueUnbindOk) fields(c coder) coder { return c }
 
 // QueuePurge is queue.purge.
 type QueuePurge struct {
@@ -1043,16 +877,11 @@ func (*QueuePurge) ID() (class, method uint16) { return 50, 30 }
 // Name returns "queue.purge".
 func (*QueuePurge) Name() string { return "queue.purge" }
 
-func (m *QueuePurge) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Queue = d.shortstr()
-	m.NoWait = d.octet()&1 != 0
-}
-
-func (m *QueuePurge) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Queue)
-	return append(b, bit(m.NoWait))
+func (m *QueuePurge) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Queue)
+	c.bits(&m.NoWait)
+	return c
 }
 
 // QueuePurgeOk is queue.purge-ok.
@@ -1066,12 +895,9 @@ func (*QueuePurgeOk) ID() (class, method uint16) { return 50, 31 }
 // Name returns "queue.purge-ok".
 func (*QueuePurgeOk) Name() string { return "queue.purge-ok" }
 
-func (m *QueuePurgeOk) decode(d *decoder) {
-	m.MessageCount = d.long()
-}
-
-func (m *QueuePurgeOk) append(b []byte) []byte {
-	return appendLong(b, m.MessageCount)
+func (m *QueuePurgeOk) fields(c coder) coder {
+	c.long(&m.MessageCount)
+	return c
 }
 
 // QueueDelete is queue.delete.
@@ -1089,19 +915,11 @@ func (*QueueDelete) ID() (class, method uint16) { return 50, 40 }
 // Name returns "queue.delete".
 func (*QueueDelete) Name() string { return "queue.delete" }
 
-func (m *QueueDelete) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Queue = d.shortstr()
-	bits := d.octet()
-	m.IfUnused = bits&1 != 0
-	m.IfEmpty = bits&2 != 0
-	m.NoWait = bits&4 != 0
-}
-
-func (m *QueueDelete) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Queue)
-	return append(b, bit(m.IfUnused)|bit(m.IfEmpty)<<1|bit(m.NoWait)<<2)
+func (m *QueueDelete) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Queue)
+	c.bits(&m.IfUnused, &m.IfEmpty, &m.NoWait)
+	return c
 }
 
 // QueueDeleteOk is queue.delete-ok.
@@ -1115,12 +933,9 @@ func (*QueueDeleteOk) ID() (class, method uint16) { return 50, 41 }
 // Name returns "queue.delete-ok".
 func (*QueueDeleteOk) Name() string { return "queue.delete-ok" }
 
-func (m *QueueDeleteOk) decode(d *decoder) {
-	m.MessageCount = d.long()
-}
-
-func (m *QueueDeleteOk) append(b []byte) []byte {
-	return appendLong(b, m.MessageCount)
+func (m *QueueDeleteOk) fields(c coder) coder {
+	c.long(&m.MessageCount)
+	return c
 }
 
 // BasicQos is basic.qos.
@@ -1136,16 +951,11 @@ func (*BasicQos) ID() (class, method uint16) { return 60, 10 }
 // Name returns "basic.qos".
 func (*BasicQos) Name() string { return "basic.qos" }
 
-func (m *BasicQos) decode(d *decoder) {
-	m.PrefetchSize = d.long()
-	m.PrefetchCount = d.short()
-	m.Global = d.octet()&1 != 0
-}
-
-func (m *BasicQos) append(b []byte) []byte {
-	b = appendLong(b, m.PrefetchSize)
-	b = appendShort(b, m.PrefetchCount)
-	return append(b, bit(m.Global))
+func (m *BasicQos) fields(c coder) coder {
+	c.long(&m.PrefetchSize)
+	c.short(&m.PrefetchCount)
+	c.bits(&m.Global)
+	return c
 }
 
 // BasicQosOk is basic.qos-ok.
@@ -1157,9 +967,7 @@ func (*BasicQosOk) ID() (class, method uint16) { return 60, 11 }
 // Name returns "basic.qos-ok".
 func (*BasicQosOk) Name() string { return "basic.qos-ok" }
 
-func (*BasicQosOk) decode(*decoder) {}
-
-func (*BasicQosOk) append(b []byte) []byte { return b }
+func (*BasicQosOk) fields(c coder) coder { return c }
 
 // BasicConsume is basic.consume.
 type BasicConsume struct {
@@ -1179,24 +987,13 @@ func (*BasicConsume) ID() (class, method uint16) { return 60, 20 }
 // Name returns "basic.consume".
 func (*BasicConsume) Name() string { return "basic.consume" }
 
-func (m *BasicConsume) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Queue = d.shortstr()
-	m.ConsumerTag = d.shortstr()
-	bits := d.octet()
-	m.NoLocal = bits&1 != 0
-	m.NoAck = bits&2 != 0
-	m.Exclusive = bits&4 != 0
-	m.NoWait = bits&8 != 0
-	m.Arguments = d.table()
-}
-
-func (m *BasicConsume) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Queue)
-	b = appendShortstr(b, m.ConsumerTag)
-	b = append(b, bit(m.NoLocal)|bit(m.NoAck)<<1|bit(m.Exclusive)<<2|bit(m.NoWait)<<3)
-	return appendTable(b, m.Arguments)
+func (m *BasicConsume) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Queue)
+	c.shortstr(&m.ConsumerTag)
+	c.bits(&m.NoLocal, &m.NoAck, &m.Exclusive, &m.NoWait)
+	c.table(&m.Arguments)
+	return c
 }
 
 // BasicConsumeOk is basic.consume-ok.
@@ -1210,12 +1007,9 @@ func (*BasicConsumeOk) ID() (class, method uint16) { return 60, 21 }
 // Name returns "basic.consume-ok".
 func (*BasicConsumeOk) Name() string { return "basic.consume-ok" }
 
-func (m *BasicConsumeOk) decode(d *decoder) {
-	m.ConsumerTag = d.shortstr()
-}
-
-func (m *BasicConsumeOk) append(b []byte) []byte {
-	return appendShortstr(b, m.ConsumerTag)
+func (m *BasicConsumeOk) fields(c coder) coder {
+	c.shortstr(&m.ConsumerTag)
+	return c
 }
 
 // BasicCancel is basic.cancel.
@@ -1230,14 +1024,10 @@ func (*BasicCancel) ID() (class, method uint16) { return 60, 30 }
 // Name returns "basic.cancel".
 func (*BasicCancel) Name() string { return "basic.cancel" }
 
-func (m *BasicCancel) decode(d *decoder) {
-	m.ConsumerTag = d.shortstr()
-	m.NoWait = d.octet()&1 != 0
-}
-
-func (m *BasicCancel) append(b []byte) []byte {
-	b = appendShortstr(b, m.ConsumerTag)
-	return append(b, bit(m.NoWait))
+func (m *BasicCancel) fields(c coder) coder {
+	c.shortstr(&m.ConsumerTag)
+	c.bits(&m.NoWait)
+	return c
 }
 
 // BasicCancelOk is basic.cancel-ok.
@@ -1251,12 +1041,9 @@ func (*BasicCancelOk) ID() (class, method uint16) { return 60, 31 }
 // Name returns "basic.cancel-ok".
 func (*BasicCancelOk) Name() string { return "basic.cancel-ok" }
 
-func (m *BasicCancelOk) decode(d *decoder) {
-	m.ConsumerTag = d.shortstr()
-}
-
-func (m *BasicCancelOk) append(b []byte) []byte {
-	return appendShortstr(b, m.ConsumerTag)
+func (m *BasicCancelOk) fields(c coder) coder {
+	c.shortstr(&m.ConsumerTag)
+	return c
 }
 
 // BasicPublish is basic.publish.
@@ -1274,20 +1061,12 @@ func (*BasicPublish) ID() (class, method uint16) { return 60, 40 }
 // Name returns "basic.publish".
 func (*BasicPublish) Name() string { return "basic.publish" }
 
-func (m *BasicPublish) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Exchange = d.shortstr()
-	m.RoutingKey = d.messageKey()
-	bits := d.octet()
-	m.Mandatory = bits&1 != 0
-	m.Immediate = bits&2 != 0
-}
-
-func (m *BasicPublish) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Exchange)
-	b = appendShortstr(b, m.RoutingKey)
-	return append(b, bit(m.Mandatory)|bit(m.Immediate)<<1)
+func (m *BasicPublish) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Exchange)
+	c.messageKey(&m.RoutingKey)
+	c.bits(&m.Mandatory, &m.Immediate)
+	return c
 }
 
 // BasicReturn is basic.return.
@@ -1304,18 +1083,12 @@ func (*BasicReturn) ID() (class, method uint16) { return 60, 50 }
 // Name returns "basic.return".
 func (*BasicReturn) Name() string { return "basic.return" }
 
-func (m *BasicReturn) decode(d *decoder) {
-	m.ReplyCode = d.short()
-	m.ReplyText = d.shortstr()
-	m.Exchange = d.shortstr()
-	m.RoutingKey = d.messageKey()
-}
-
-func (m *BasicReturn) append(b []byte) []byte {
-	b = appendShort(b, m.ReplyCode)
-	b = appendShortstr(b, m.ReplyText)
-	b = appendShortstr(b, m.Exchange)
-	return appendShortstr(b, m.RoutingKey)
+func (m *BasicReturn) fields(c coder) coder {
+	c.short(&m.ReplyCode)
+	c.shortstr(&m.ReplyText)
+	c.shortstr(&m.Exchange)
+	c.messageKey(&m.RoutingKey)
+	return c
 }
 
 // BasicDeliver is basic.deliver.
@@ -1333,20 +1106,13 @@ func (*BasicDeliver) ID() (class, method uint16) { return 60, 60 }
 // Name returns "basic.deliver".
 func (*BasicDeliver) Name() string { return "basic.deliver" }
 
-func (m *BasicDeliver) decode(d *decoder) {
-	m.ConsumerTag = d.shortstr()
-	m.DeliveryTag = d.longlong()
-	m.Redelivered = d.octet()&1 != 0
-	m.Exchange = d.shortstr()
-	m.RoutingKey = d.messageKey()
-}
-
-func (m *BasicDeliver) append(b []byte) []byte {
-	b = appendShortstr(b, m.ConsumerTag)
-	b = appendLonglong(b, m.DeliveryTag)
-	b = append(b, bit(m.Redelivered))
-	b = appendShortstr(b, m.Exchange)
-	return appendShortstr(b, m.RoutingKey)
+func (m *BasicDeliver) fields(c coder) coder {
+	c.shortstr(&m.ConsumerTag)
+	c.longlong(&m.DeliveryTag)
+	c.bits(&m.Redelivered)
+	c.shortstr(&m.Exchange)
+	c.messageKey(&m.RoutingKey)
+	return c
 }
 
 // BasicGet is basic.get.
@@ -1362,16 +1128,11 @@ func (*BasicGet) ID() (class, method uint16) { return 60, 70 }
 // Name returns "basic.get".
 func (*BasicGet) Name() string { return "basic.get" }
 
-func (m *BasicGet) decode(d *decoder) {
-	m.Reserved1 = d.short()
-	m.Queue = d.shortstr()
-	m.NoAck = d.octet()&1 != 0
-}
-
-func (m *BasicGet) append(b []byte) []byte {
-	b = appendShort(b, m.Reserved1)
-	b = appendShortstr(b, m.Queue)
-	return append(b, bit(m.NoAck))
+func (m *BasicGet) fields(c coder) coder {
+	c.short(&m.Reserved1)
+	c.shortstr(&m.Queue)
+	c.bits(&m.NoAck)
+	return c
 }
 
 // BasicGetOk is basic.get-ok.
@@ -1389,20 +1150,13 @@ func (*BasicGetOk) ID() (class, method uint16) { return 60, 71 }
 // Name returns "basic.get-ok".
 func (*BasicGetOk) Name() string { return "basic.get-ok" }
 
-func (m *BasicGetOk) decode(d *decoder) {
-	m.DeliveryTag = d.longlong()
-	m.Redelivered = d.octet()&1 != 0
-	m.Exchange = d.shortstr()
-	m.RoutingKey = d.messageKey()
-	m.MessageCount = d.long()
-}
-
-func (m *BasicGetOk) append(b []byte) []byte {
-	b = appendLonglong(b, m.DeliveryTag)
-	b = append(b, bit(m.Redelivered))
-	b = appendShortstr(b, m.Exchange)
-	b = appendShortstr(b, m.RoutingKey)
-	return appendLong(b, m.MessageCount)
+func (m *BasicGetOk) fields(c coder) coder {
+	c.longlong(&m.DeliveryTag)
+	c.bits(&m.Redelivered)
+	c.shortstr(&m.Exchange)
+	c.messageKey(&m.RoutingKey)
+	c.long(&m.MessageCount)
+	return c
 }
 
 // BasicGetEmpty is basic.get-empty.
@@ -1416,12 +1170,9 @@ func (*BasicGetEmpty) ID() (class, method uint16) { return 60, 72 }
 // Name returns "basic.get-empty".
 func (*BasicGetEmpty) Name() string { return "basic.get-empty" }
 
-func (m *BasicGetEmpty) decode(d *decoder) {
-	m.Reserved1 = d.shortstr()
-}
-
-func (m *BasicGetEmpty) append(b []byte) []byte {
-	return appendShortstr(b, m.Reserved1)
+func (m *BasicGetEmpty) fields(c coder) coder {
+	c.shortstr(&m.Reserved1)
+	return c
 }
 
 // BasicAck is basic.ack.
@@ -1436,14 +1187,10 @@ func (*BasicAck) ID() (class, method uint16) { return 60, 80 }
 // Name returns "basic.ack".
 func (*BasicAck) Name() string { return "basic.ack" }
 
-func (m *BasicAck) decode(d *decoder) {
-	m.DeliveryTag = d.longlong()
-	m.Multiple = d.octet()&1 != 0
-}
-
-func (m *BasicAck) append(b []byte) []byte {
-	b = appendLonglong(b, m.DeliveryTag)
-	return append(b, bit(m.Multiple))
+func (m *BasicAck) fields(c coder) coder {
+	c.longlong(&m.DeliveryTag)
+	c.bits(&m.Multiple)
+	return c
 }
 
 // BasicReject is basic.reject.
@@ -1458,14 +1205,10 @@ func (*BasicReject) ID() (class, method uint16) { return 60, 90 }
 // Name returns "basic.reject".
 func (*BasicReject) Name() string { return "basic.reject" }
 
-func (m *BasicReject) decode(d *decoder) {
-	m.DeliveryTag = d.longlong()
-	m.Requeue = d.octet()&1 != 0
-}
-
-func (m *BasicReject) append(b []byte) []byte {
-	b = appendLonglong(b, m.DeliveryTag)
-	return append(b, bit(m.Requeue))
+func (m *BasicReject) fields(c coder) coder {
+	c.longlong(&m.DeliveryTag)
+	c.bits(&m.Requeue)
+	return c
 }
 
 // BasicRecoverAsync is basic.recover-async.
@@ -1479,12 +1222,9 @@ func (*BasicRecoverAsync) ID() (class, method uint16) { return 60, 100 }
 // Name returns "basic.recover-async".
 func (*BasicRecoverAsync) Name() string { return "basic.recover-async" }
 
-func (m *BasicRecoverAsync) decode(d *decoder) {
-	m.Requeue = d.octet()&1 != 0
-}
-
-func (m *BasicRecoverAsync) append(b []byte) []byte {
-	return append(b, bit(m.Requeue))
+func (m *BasicRecoverAsync) fields(c coder) coder {
+	c.bits(&m.Requeue)
+	return c
 }
 
 // BasicRecover is basic.recover.
@@ -1498,12 +1238,9 @@ func (*BasicRecover) ID() (class, method uint16) { return 60, 110 }
 // Name returns "basic.recover".
 func (*BasicRecover) Name() string { return "basic.recover" }
 
-func (m *BasicRecover) decode(d *decoder) {
-	m.Requeue = d.octet()&1 != 0
-}
-
-func (m *BasicRecover) append(b []byte) []byte {
-	return append(b, bit(m.Requeue))
+func (m *BasicRecover) fields(c coder) coder {
+	c.bits(&m.Requeue)
+	return c
 }
 
 // BasicRecoverOk is basic.recover-ok.
@@ -1515,9 +1252,7 @@ func (*BasicRecoverOk) ID() (class, method uint16) { return 60, 111 }
 // Name returns "basic.recover-ok".
 func (*BasicRecoverOk) Name() string { return "basic.recover-ok" }
 
-func (*BasicRecoverOk) decode(*decoder) {}
-
-func (*BasicRecoverOk) append(b []byte) []byte { return b }
+func (*BasicRecoverOk) fields(c coder) coder { return c }
 
 // BasicNack is basic.nack.
 type BasicNack struct {
@@ -1532,16 +1267,10 @@ func (*BasicNack) ID() (class, method uint16) { return 60, 120 }
 // Name returns "basic.nack".
 func (*BasicNack) Name() string { return "basic.nack" }
 
-func (m *BasicNack) decode(d *decoder) {
-	m.DeliveryTag = d.longlong()
-	bits := d.octet()
-	m.Multiple = bits&1 != 0
-	m.Requeue = bits&2 != 0
-}
-
-func (m *BasicNack) append(b []byte) []byte {
-	b = appendLonglong(b, m.DeliveryTag)
-	return append(b, bit(m.Multiple)|bit(m.Requeue)<<1)
+func (m *BasicNack) fields(c coder) coder {
+	c.longlong(&m.DeliveryTag)
+	c.bits(&m.Multiple, &m.Requeue)
+	return c
 }
 
 // TxSelect is tx.select.
@@ -1553,9 +1282,7 @@ func (*TxSelect) ID() (class, method uint16) { return 90, 10 }
 // Name returns "tx.select".
 func (*TxSelect) Name() string { return "tx.select" }
 
-func (*TxSelect) decode(*decoder) {}
-
-func (*TxSelect) append(b []byte) []byte { return b }
+func (*TxSelect) fields(c coder) coder { return c }
 
 // TxSelectOk is tx.select-ok.
 type TxSelectOk struct{}
@@ -1566,9 +1293,7 @@ func (*TxSelectOk) ID() (class, method uint16) { return 90, 11 }
 // Name returns "tx.select-ok".
 func (*TxSelectOk) Name() string { return "tx.select-ok" }
 
-func (*TxSelectOk) decode(*decoder) {}
-
-func (*TxSelectOk) append(b []byte) []byte { return b }
+func (*TxSelectOk) fields(c coder) coder { return c }
 
 // TxCommit is tx.commit.
 type TxCommit struct{}
@@ -1579,9 +1304,7 @@ func (*TxCommit) ID() (class, method uint16) { return 90, 20 }
 // Name returns "tx.commit".
 func (*TxCommit) Name() string { return "tx.commit" }
 
-func (*TxCommit) decode(*decoder) {}
-
-func (*TxCommit) append(b []byte) []byte { return b }
+func (*TxCommit) fields(c coder) coder { return c }
 
 // TxCommitOk is tx.commit-ok.
 type TxCommitOk struct{}
@@ -1592,9 +1315,7 @@ func (*TxCommitOk) ID() (class, method uint16) { return 90, 21 }
 // Name returns "tx.commit-ok".
 func (*TxCommitOk) Name() string { return "tx.commit-ok" }
 
-func (*TxCommitOk) decode(*decoder) {}
-
-func (*TxCommitOk) append(b []byte) []byte { return b }
+func (*TxCommitOk) fields(c coder) coder { return c }
 
 // TxRollback is tx.rollback.
 type TxRollback struct{}
@@ -1605,9 +1326,7 @@ func (*TxRollback) ID() (class, method uint16) { return 90, 30 }
 // Name returns "tx.rollback".
 func (*TxRollback) Name() string { return "tx.rollback" }
 
-func (*TxRollback) decode(*decoder) {}
-
-func (*TxRollback) append(b []byte) []byte { return b }
+func (*TxRollback) fields(c coder) coder { return c }
 
 // TxRollbackOk is tx.rollback-ok.
 type TxRollbackOk struct{}
@@ -1618,9 +1337,7 @@ func (*TxRollbackOk) ID() (class, method uint16) { return 90, 31 }
 // Name returns "tx.rollback-ok".
 func (*TxRollbackOk) Name() string { return "tx.rollback-ok" }
 
-func (*TxRollbackOk) decode(*decoder) {}
-
-func (*TxRollbackOk) append(b []byte) []byte { return b }
+func (*TxRollbackOk) fields(c coder) coder { return c }
 
 // ConfirmSelect is confirm.select.
 type ConfirmSelect struct {
@@ -1633,12 +1350,9 @@ func (*ConfirmSelect) ID() (class, method uint16) { return 85, 10 }
 // Name returns "confirm.select".
 func (*ConfirmSelect) Name() string { return "confirm.select" }
 
-func (m *ConfirmSelect) decode(d *decoder) {
-	m.NoWait = d.octet()&1 != 0
-}
-
-func (m *ConfirmSelect) append(b []byte) []byte {
-	return append(b, bit(m.NoWait))
+func (m *ConfirmSelect) fields(c coder) coder {
+	c.bits(&m.NoWait)
+	return c
 }
 
 // ConfirmSelectOk is confirm.select-ok.
@@ -1650,6 +1364,4 @@ func (*ConfirmSelectOk) ID() (class, method uint16) { return 85, 11 }
 // Name returns "confirm.select-ok".
 func (*ConfirmSelectOk) Name() string { return "confirm.select-ok" }
 
-func (*ConfirmSelectOk) decode(*decoder) {}
-
-func (*ConfirmSelectOk) append(b []byte) []byte { return b }
+func (*ConfirmSelectOk) fields(c coder) coder { return c }

@@ -16,8 +16,8 @@ func TestOnlyMessageRoutingKeysMayBeInvalidUTF8(t *testing.T) {
 		&BasicPublish{Exchange: bad}: false, &QueueBind{RoutingKey: bad}: false, &QueueDeclare{Queue: bad}: false,
 		&ExchangeDeclare{Exchange: bad}: false, &BasicConsume{ConsumerTag: bad}: false,
 	} {
-		d := decoder{b: m.append(nil)}
-		m.decode(&d)
+		d := decoder{b: m.fields(coder{}).out}
+		m.fields(coder{in: &d})
 		if (d.err == nil) != accepted {
 			t.Errorf("%#v: %v", m, d.err)
 		}

@@ -69,65 +69,23 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 	fmt.Fprintf(w, "// ID returns %d, %d.\nfunc (*%s) ID() (class, method uint16) { return %d, %d }\n\n", c.Index, m.Index, name, c.Index, m.Index)
 	fmt.Fprintf(w, "// Name returns %q.\nfunc (*%s) Name() string { return %q }\n\n", wireName, name, wireName)
 	if len(m.Fields) == 0 {
-		fmt.Fprintf(w, "func (*%s) decode(*decoder) {}\n\nfunc (*%s) append(b []byte) []byte { return b }\n", name, name)
+		fmt.Fprintf(w, "func (*%s) fields(c coder) coder { return c }\n", name)
 		return
 	}
-	fmt.Fprintf(w, "func (m *%s) decode(d *decoder) {\n", name)
-	forFields(m.Fields, func(bits []field) { writeDecodeBits(w, bits) }, func(f field) {
-		read := f.kind()
-		if c.Name == "basic" && f.Name == "routing-key" {
-			read = "messageKey"
+	fmt.Fprintf(w, "func (m *%s) fields(c coder) coder {\n", name)
+	for rest := m.Fields; len(rest) > 0; {
+		kind, n := rest[0].kind(), 1
+		if kind == "bit" { // consecutive bits share an octet
+			kind = "bits"
+			for n < len(rest) && n < 8 && rest[n].Type == "bit" {
+				n++
+			}
+		} else if c.Name == "basic" && rest[0].Name == "routing-key" {
+			kind = "messageKey"
 		}
-		fmt.Fprintf(w, "m.%s = d.%s()\n", goName(f.Name), read)
-	})
-	fmt.Fprintf(w, "}\n\nfunc (m *%s) append(b []byte) []byte {\n", name)
-	var calls []string
-	forFields(m.Fields, func(bits []field) { calls = append(calls, appendBitsCall(bits)) }, func(f field) {
-		calls = append(calls, fmt.Sprintf("append%s(b, m.%s)", goName(f.kind()), goName(f.Name)))
-	})
-	for _, call := range calls[:len(calls)-1] {
-		fmt.Fprintf(w, "b = %s\n", call)
+		pointers := xslices.Map(rest[:n], func(f field) string { return "&m." + goName(f.Name) })
+		fmt.Fprintf(w, "c.%s(%s)\n", kind, strings.Join(pointers, ", "))
+		rest = rest[n:]
 	}
-	fmt.Fprintf(w, "return %s\n}\n", calls[len(calls)-1])
-}
-
-// forFields visits the fields in order. Consecutive bit fields, which are packed on the wire, go to the first callback as a group.
-// Every other field goes to the second callback.
-func forFields(fields []field, bits func([]field), one func(field)) {
-	for len(fields) > 0 {
-		if fields[0].Type != "bit" {
-			one(fields[0])
-			fields = fields[1:]
-			continue
-		}
-		n := 1
-		for n < len(fields) && n < 8 && fields[n].Type == "bit" {
-			n++
-		}
-		bits(fields[:n])
-		fields = fields[n:]
-	}
-}
-
-func writeDecodeBits(w *bytes.Buffer, fields []field) {
-	if len(fields) == 1 {
-		fmt.Fprintf(w, "m.%s = d.octet()&1 != 0\n", goName(fields[0].Name))
-		return
-	}
-	fmt.Fprint(w, "bits := d.octet()\n")
-	for i, f := range fields {
-		fmt.Fprintf(w, "m.%s = bits&%d != 0\n", goName(f.Name), 1<<i)
-	}
-}
-
-func appendBitsCall(fields []field) string {
-	var terms []string
-	for i, f := range fields {
-		term := "bit(m." + goName(f.Name) + ")"
-		if i > 0 {
-			term += fmt.Sprintf("<<%d", i)
-		}
-		terms = append(terms, term)
-	}
-	return fmt.Sprintf("append(b, %s)", strings.Join(terms, "|"))
+	fmt.Fprint(w, "return c\n}\n")
 }
