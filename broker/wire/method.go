@@ -37,11 +37,12 @@ func PeekMethod(payload []byte) MethodKey {
 // ParseMethod decodes a method frame's payload. The result does not alias payload.
 func ParseMethod(payload []byte) (Method, error) {
 	key := PeekMethod(payload)
-	m := newMethod(key)
-	if m == nil {
+	newMethod, known := constructors[key]
+	if !known {
 		class, method := key.IDs()
 		return nil, &Error{Code: CommandInvalid, Text: fmt.Sprintf("unknown method {%d,%d}", class, method), ClassID: class, MethodID: method}
 	}
+	m := newMethod()
 	d := decoder{b: payload[methodHeaderSize:]}
 	m.fields(coder{in: &d})
 	if err := d.finish(key, payload); err != nil {

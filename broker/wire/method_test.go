@@ -15,8 +15,8 @@ func allMethods() []Method {
 	var all []Method
 	for class := MethodKey(0); class <= 100; class++ {
 		for method := MethodKey(0); method <= 130; method++ {
-			if m := newMethod(class<<16 | method); m != nil {
-				all = append(all, m)
+			if newMethod, ok := constructors[class<<16|method]; ok {
+				all = append(all, newMethod())
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func TestMethodIDsAndNames(t *testing.T) {
 	for _, m := range allMethods() {
 		class, method := m.ID()
 		key := MethodKey(uint32(class)<<16 | uint32(method))
-		if reflect.TypeOf(newMethod(key)) != reflect.TypeOf(m) || seen[m.Name()] {
+		if reflect.TypeOf(constructors[key]()) != reflect.TypeOf(m) || seen[m.Name()] {
 			t.Errorf("%s is %d, %d", m.Name(), class, method)
 		}
 		seen[m.Name()] = true

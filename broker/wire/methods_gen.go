@@ -84,143 +84,74 @@ const (
 	KeyConfirmSelectOk          MethodKey = 85<<16 | 11
 )
 
-// newMethod returns an empty method, nil for a key that the specification does not know.
-func newMethod(key MethodKey) Method {
-	switch key {
-	case KeyConnectionStart:
-		return new(ConnectionStart)
-	case KeyConnectionStartOk:
-		return new(ConnectionStartOk)
-	case KeyConnectionSecure:
-		return new(ConnectionSecure)
-	case KeyConnectionSecureOk:
-		return new(ConnectionSecureOk)
-	case KeyConnectionTune:
-		return new(ConnectionTune)
-	case KeyConnectionTuneOk:
-		return new(ConnectionTuneOk)
-	case KeyConnectionOpen:
-		return new(ConnectionOpen)
-	case KeyConnectionOpenOk:
-		return new(ConnectionOpenOk)
-	case KeyConnectionClose:
-		return new(ConnectionClose)
-	case KeyConnectionCloseOk:
-		return new(ConnectionCloseOk)
-	case KeyConnectionBlocked:
-		return new(ConnectionBlocked)
-	case KeyConnectionUnblocked:
-		return new(ConnectionUnblocked)
-	case KeyConnectionUpdateSecret:
-		return new(ConnectionUpdateSecret)
-	case KeyConnectionUpdateSecretOk:
-		return new(ConnectionUpdateSecretOk)
-	case KeyChannelOpen:
-		return new(ChannelOpen)
-	case KeyChannelOpenOk:
-		return new(ChannelOpenOk)
-	case KeyChannelFlow:
-		return new(ChannelFlow)
-	case KeyChannelFlowOk:
-		return new(ChannelFlowOk)
-	case KeyChannelClose:
-		return new(ChannelClose)
-	case KeyChannelCloseOk:
-		return new(ChannelCloseOk)
-	case KeyAccessRequest:
-		return new(AccessRequest)
-	case KeyAccessRequestOk:
-		return new(AccessRequestOk)
-	case KeyExchangeDeclare:
-		return new(ExchangeDeclare)
-	case KeyExchangeDeclareOk:
-		return new(ExchangeDeclareOk)
-	case KeyExchangeDelete:
-		return new(ExchangeDelete)
-	case KeyExchangeDeleteOk:
-		return new(ExchangeDeleteOk)
-	case KeyExchangeBind:
-		return new(ExchangeBind)
-	case KeyExchangeBindOk:
-		return new(ExchangeBindOk)
-	case KeyExchangeUnbind:
-		return new(ExchangeUnbind)
-	case KeyExchangeUnbindOk:
-		return new(ExchangeUnbindOk)
-	case KeyQueueDeclare:
-		return new(QueueDeclare)
-	case KeyQueueDeclareOk:
-		return new(QueueDeclareOk)
-	case KeyQueueBind:
-		return new(QueueBind)
-	case KeyQueueBindOk:
-		return new(QueueBindOk)
-	case KeyQueueUnbind:
-		return new(QueueUnbind)
-	case KeyQueueUnbindOk:
-		return new(QueueUnbindOk)
-	case KeyQueuePurge:
-		return new(QueuePurge)
-	case KeyQueuePurgeOk:
-		return new(QueuePurgeOk)
-	case KeyQueueDelete:
-		return new(QueueDelete)
-	case KeyQueueDeleteOk:
-		return new(QueueDeleteOk)
-	case KeyBasicQos:
-		return new(BasicQos)
-	case KeyBasicQosOk:
-		return new(BasicQosOk)
-	case KeyBasicConsume:
-		return new(BasicConsume)
-	case KeyBasicConsumeOk:
-		return new(BasicConsumeOk)
-	case KeyBasicCancel:
-		return new(BasicCancel)
-	case KeyBasicCancelOk:
-		return new(BasicCancelOk)
-	case KeyBasicPublish:
-		return new(BasicPublish)
-	case KeyBasicReturn:
-		return new(BasicReturn)
-	case KeyBasicDeliver:
-		return new(BasicDeliver)
-	case KeyBasicGet:
-		return new(BasicGet)
-	case KeyBasicGetOk:
-		return new(BasicGetOk)
-	case KeyBasicGetEmpty:
-		return new(BasicGetEmpty)
-	case KeyBasicAck:
-		return new(BasicAck)
-	case KeyBasicReject:
-		return new(BasicReject)
-	case KeyBasicRecoverAsync:
-		return new(BasicRecoverAsync)
-	case KeyBasicRecover:
-		return new(BasicRecover)
-	case KeyBasicRecoverOk:
-		return new(BasicRecoverOk)
-	case KeyBasicNack:
-		return new(BasicNack)
-	case KeyTxSelect:
-		return new(TxSelect)
-	case KeyTxSelectOk:
-		return new(TxSelectOk)
-	case KeyTxCommit:
-		return new(TxCommit)
-	case KeyTxCommitOk:
-		return new(TxCommitOk)
-	case KeyTxRollback:
-		return new(TxRollback)
-	case KeyTxRollbackOk:
-		return new(TxRollbackOk)
-	case KeyConfirmSelect:
-		return new(ConfirmSelect)
-	case KeyConfirmSelectOk:
-		return new(ConfirmSelectOk)
-	}
-	return nil
+// constructors has a function for each method of the specification, which returns an empty value.
+var constructors = map[MethodKey]func() Method{
+	KeyConnectionStart:          func() Method { return new(ConnectionStart) },
+	KeyConnectionStartOk:        func() Method { return new(ConnectionStartOk) },
+	KeyConnectionSecure:         func() Method { return new(ConnectionSecure) },
+	KeyConnectionSecureOk:       func() Method { return new(ConnectionSecureOk) },
+	KeyConnectionTune:           func() Method { return new(ConnectionTune) },
+	KeyConnectionTuneOk:         func() Method { return new(ConnectionTuneOk) },
+	KeyConnectionOpen:           func() Method { return new(ConnectionOpen) },
+	KeyConnectionOpenOk:         func() Method { return new(ConnectionOpenOk) },
+	KeyConnectionClose:          func() Method { return new(ConnectionClose) },
+	KeyConnectionCloseOk:        func() Method { return new(ConnectionCloseOk) },
+	KeyConnectionBlocked:        func() Method { return new(ConnectionBlocked) },
+	KeyConnectionUnblocked:      func() Method { return new(ConnectionUnblocked) },
+	KeyConnectionUpdateSecret:   func() Method { return new(ConnectionUpdateSecret) },
+	KeyConnectionUpdateSecretOk: func() Method { return new(ConnectionUpdateSecretOk) },
+	KeyChannelOpen:              func() Method { return new(ChannelOpen) },
+	KeyChannelOpenOk:            func() Method { return new(ChannelOpenOk) },
+	KeyChannelFlow:              func() Method { return new(ChannelFlow) },
+	KeyChannelFlowOk:            func() Method { return new(ChannelFlowOk) },
+	KeyChannelClose:             func() Method { return new(ChannelClose) },
+	KeyChannelCloseOk:           func() Method { return new(ChannelCloseOk) },
+	KeyAccessRequest:            func() Method { return new(AccessRequest) },
+	KeyAccessRequestOk:          func() Method { return new(AccessRequestOk) },
+	KeyExchangeDeclare:          func() Method { return new(ExchangeDeclare) },
+	KeyExchangeDeclareOk:        func() Method { return new(ExchangeDeclareOk) },
+	KeyExchangeDelete:           func() Method { return new(ExchangeDelete) },
+	KeyExchangeDeleteOk:         func() Method { return new(ExchangeDeleteOk) },
+	KeyExchangeBind:             func() Method { return new(ExchangeBind) },
+	KeyExchangeBindOk:           func() Method { return new(ExchangeBindOk) },
+	KeyExchangeUnbind:           func() Method { return new(ExchangeUnbind) },
+	KeyExchangeUnbindOk:         func() Method { return new(ExchangeUnbindOk) },
+	KeyQueueDeclare:             func() Method { return new(QueueDeclare) },
+	KeyQueueDeclareOk:           func() Method { return new(QueueDeclareOk) },
+	KeyQueueBind:                func() Method { return new(QueueBind) },
+	KeyQueueBindOk:              func() Method { return new(QueueBindOk) },
+	KeyQueueUnbind:              func() Method { return new(QueueUnbind) },
+	KeyQueueUnbindOk:            func() Method { return new(QueueUnbindOk) },
+	KeyQueuePurge:               func() Method { return new(QueuePurge) },
+	KeyQueuePurgeOk:             func() Method { return new(QueuePurgeOk) },
+	KeyQueueDelete:              func() Method { return new(QueueDelete) },
+	KeyQueueDeleteOk:            func() Method { return new(QueueDeleteOk) },
+	KeyBasicQos:                 func() Method { return new(BasicQos) },
+	KeyBasicQosOk:               func() Method { return new(BasicQosOk) },
+	KeyBasicConsume:             func() Method { return new(BasicConsume) },
+	KeyBasicConsumeOk:           func() Method { return new(BasicConsumeOk) },
+	KeyBasicCancel:              func() Method { return new(BasicCancel) },
+	KeyBasicCancelOk:            func() Method { return new(BasicCancelOk) },
+	KeyBasicPublish:             func() Method { return new(BasicPublish) },
+	KeyBasicReturn:              func() Method { return new(BasicReturn) },
+	KeyBasicDeliver:             func() Method { return new(BasicDeliver) },
+	KeyBasicGet:                 func() Method { return new(BasicGet) },
+	KeyBasicGetOk:               func() Method { return new(BasicGetOk) },
+	KeyBasicGetEmpty:            func() Method { return new(BasicGetEmpty) },
+	KeyBasicAck:                 func() Method { return new(BasicAck) },
+	KeyBasicReject:              func() Method { return new(BasicReject) },
+	KeyBasicRecoverAsync:        func() Method { return new(BasicRecoverAsync) },
+	KeyBasicRecover:             func() Method { return new(BasicRecover) },
+	KeyBasicRecoverOk:           func() Method { return new(BasicRecoverOk) },
+	KeyBasicNack:                func() Method { return new(BasicNack) },
+	KeyTxSelect:                 func() Method { return new(TxSelect) },
+	KeyTxSelectOk:               func() Method { return new(TxSelectOk) },
+	KeyTxCommit:                 func() Method { return new(TxCommit) },
+	KeyTxCommitOk:               func() Method { return new(TxCommitOk) },
+	KeyTxRollback:               func() Method { return new(TxRollback) },
+	KeyTxRollbackOk:             func() Method { return new(TxRollbackOk) },
+	KeyConfirmSelect:            func() Method { return new(ConfirmSelect) },
+	KeyConfirmSelectOk:          func() Method { return new(ConfirmSelectOk) },
 }
 
 // ConnectionStart is connection.start.

@@ -46,15 +46,15 @@ func writeMethods(w *bytes.Buffer, s *spec) {
 			fmt.Fprintf(w, "Key%s%s MethodKey = %d<<16 | %d\n", goName(c.Name), goName(m.Name), c.Index, m.Index)
 		}
 	}
-	fmt.Fprint(w, ")\n\n// newMethod returns an empty method, nil for a key that the specification does not know.\n"+
-		"func newMethod(key MethodKey) Method {\nswitch key {\n")
+	fmt.Fprint(w, ")\n\n// constructors has a function for each method of the specification, which returns an empty value.\n"+
+		"var constructors = map[MethodKey]func() Method{\n")
 	for _, c := range s.Classes {
 		for _, m := range c.Methods {
 			name := goName(c.Name) + goName(m.Name)
-			fmt.Fprintf(w, "case Key%s: return new(%s)\n", name, name)
+			fmt.Fprintf(w, "Key%s: func() Method { return new(%s) },\n", name, name)
 		}
 	}
-	fmt.Fprint(w, "}\nreturn nil\n}\n")
+	fmt.Fprint(w, "}\n")
 	for _, c := range s.Classes {
 		for _, m := range c.Methods {
 			writeMethod(w, c, m)
