@@ -285,12 +285,10 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 func (d *Definitions) placeInTurn(ctx context.Context, q *topology.Queue) (err error) {
 	if d.replicates(q) {
 		_, size, _ := d.placementOptions(q)
-		select {
-		case d.turns[size] <- struct{}{}:
-			defer func() { <-d.turns[size] }()
-		case <-ctx.Done():
+		if !wait.Send(ctx, d.turns[size], struct{}{}) {
 			return fmt.Errorf("no queue group is ready: %w", leader.ErrUnavailable)
 		}
+		defer func() { <-d.turns[size] }()
 	}
 	if err = d.place(ctx, q); err == nil {
 		d.expect(q.Group, 1)

@@ -45,9 +45,7 @@ func (b *Inbox[T]) Receive(ctx context.Context, buf []T) ([]T, error) {
 		if more, err := b.Poll(buf); err != nil || len(more) > len(buf) {
 			return more, err
 		}
-		select {
-		case <-b.ready:
-		case <-ctx.Done():
+		if !wait.On(ctx, b.ready) {
 			return buf, context.Cause(ctx)
 		}
 	}

@@ -86,10 +86,7 @@ func (l *link) waitLocked(ctx context.Context, ready func() bool) error {
 		}
 		changed := l.changed
 		l.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		wait.On(ctx, changed)
 		l.mu.Lock()
 	}
 	return nil

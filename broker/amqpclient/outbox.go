@@ -139,12 +139,10 @@ func (o *outbox) run(w io.Writer, interval time.Duration, done <-chan struct{}) 
 		for buf = o.take(buf[:0]); len(buf) > 0; buf = o.take(buf[:0]) {
 			if _, err := w.Write(buf); err != nil {
 				// Wait before reporting the write error, because the reader may still receive a connection.close that explains it.
-				select {
-				case <-done:
-					return nil
-				case <-time.After(closeTimeout):
+				if !wait.Within(closeTimeout, done) {
 					return fmt.Errorf("connection lost: %w", err)
 				}
+				return nil
 			}
 			if cap(buf) > 2*publishBytesMax {
 				buf = nil

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"hash/maphash"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Name returns RabbitMQ's name for the internal backend.
@@ -96,12 +98,10 @@ type verified struct {
 type fifoLock chan struct{}
 
 func (t fifoLock) take(ctx context.Context) error {
-	select {
-	case t <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !wait.Send(ctx, t, struct{}{}) {
 		return fmt.Errorf("%w: timed out waiting for other password checks to finish: %w", ErrUnavailable, ctx.Err())
 	}
+	return nil
 }
 
 func (t fifoLock) end() { <-t }

@@ -3,6 +3,8 @@ package forward
 import (
 	"context"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // batch is the result of one blocking read.
@@ -18,9 +20,7 @@ func pump[T any](ctx context.Context, wg *sync.WaitGroup, read func(context.Cont
 		defer close(batches)
 		for {
 			items, err := read(ctx)
-			select {
-			case batches <- batch[T]{items, err}:
-			case <-ctx.Done():
+			if !wait.Send(ctx, batches, batch[T]{items, err}) {
 				return
 			}
 			if err != nil {

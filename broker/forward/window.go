@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // entry is a message that has been received and not yet confirmed.
@@ -135,9 +136,7 @@ func (c *Config) maxBytes() int {
 // connection has already waited for memory. Each read waits for requestBatch, so that a link with a full window does not hold an extra
 // batch.
 func (f *forwarder) receiveCharged(ctx context.Context) ([]Message, error) {
-	select {
-	case <-f.demand:
-	case <-ctx.Done():
+	if !wait.On(ctx, f.demand) {
 		return nil, context.Cause(ctx)
 	}
 	messages, err := f.source.Receive(ctx)

@@ -315,9 +315,7 @@ func (s *Supervisor) shutDown() {
 		s.runs.Wait()
 		close(stopped)
 	}()
-	select {
-	case <-stopped:
-	case <-time.After(shutdownWait):
+	if !wait.Within(shutdownWait, stopped) {
 		s.cfg.Logger.Warn("some shovels or federation links did not stop in time", "waited", shutdownWait)
 	}
 }

@@ -100,9 +100,7 @@ func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) erro
 		if l.Covers(t) || (unlessOffline && offline) {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.On(ctx, changed) {
 			return fmt.Errorf("%w: this node cannot verify that its definitions are current (%w)", ErrUnavailable, ctx.Err())
 		}
 	}

@@ -93,12 +93,10 @@ func (rb *readBarrier) Current(ctx context.Context) error {
 // await waits for a barrier that starts after the call.
 func (b *barriers) await(ctx context.Context) error {
 	next := b.join()
-	select {
-	case <-next.done:
-		return next.err
-	case <-ctx.Done():
+	if !wait.On(ctx, next.done) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 	}
+	return next.err
 }
 
 // catchUp gets the commit index from the leader, waits until this node has applied that index, and extends the lease.

@@ -82,9 +82,7 @@ func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 	defer cancel()
 	context.AfterFunc(ctx, func() { ln.Close() })
 	for {
-		select {
-		case b.slots <- struct{}{}:
-		case <-ctx.Done():
+		if !wait.Send(ctx, b.slots, struct{}{}) {
 			return nil
 		}
 		client, err := ln.Accept()

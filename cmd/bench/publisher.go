@@ -308,10 +308,7 @@ type timerSleeper chan struct{}
 func newTimerSleeper() (sleeper, error) { return make(timerSleeper), nil }
 
 func (s timerSleeper) sleep(d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-s:
-	}
+	wait.Within(d, s)
 	return nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -102,10 +104,8 @@ func (n *nonblocking) flush() error {
 	if drained == nil {
 		return nil
 	}
-	select {
-	case <-drained:
-		return nil
-	case <-time.After(flushWait):
+	if !wait.Within(flushWait, drained) {
 		return errStalled
 	}
+	return nil
 }

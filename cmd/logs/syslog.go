@@ -17,6 +17,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/internal/hostaddr"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Syslog configures the syslog output.
@@ -226,8 +227,5 @@ func (s *syslog) hangUp() {
 // close flushes the buffered lines with a short timeout, so that a slow server cannot delay the exit.
 func (s *syslog) close() {
 	close(s.stopping)
-	select {
-	case <-s.stopped:
-	case <-time.After(syslogPause):
-	}
+	wait.Within(syslogPause, s.stopped)
 }

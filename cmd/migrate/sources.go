@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/migrate/internal/dualread"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -133,10 +134,7 @@ func (g *getter) Receive(ctx context.Context) ([]forward.Message, error) {
 				Redelivered: d.Redelivered, Properties: d.Properties, Body: d.Body}}, nil
 		}
 		<-g.held
-		select {
-		case <-time.After(pollInterval):
-		case <-g.canceled:
-		}
+		wait.Within(pollInterval, g.canceled)
 	}
 	return nil, io.EOF
 }

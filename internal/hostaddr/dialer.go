@@ -75,9 +75,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	}
 	a, before := d.lookUp(host)
 	if len(before.ips) > 0 {
-		select {
-		case <-before.pending:
-		case <-time.After(headStart):
+		if !wait.Within(headStart, before.pending) {
 			if conn, err := d.dialAny(ctx, network, a, port); err == nil || ctx.Err() != nil {
 				return conn, err
 			}
@@ -187,10 +185,7 @@ func (d *Dialer) race(ctx context.Context, network string, ips []netip.Addr, por
 				cancel()
 			}
 		})
-		select {
-		case <-ended:
-		case <-time.After(headStart):
-		}
+		wait.Within(headStart, ended)
 		if ctx.Err() != nil {
 			break
 		}

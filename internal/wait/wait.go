@@ -32,6 +32,26 @@ func On[T any](ctx context.Context, c <-chan T) bool {
 	}
 }
 
+// Within is like On, but returns false after the duration d.
+func Within[T any](d time.Duration, c <-chan T) bool {
+	select {
+	case <-c:
+		return true
+	case <-time.After(d):
+		return false
+	}
+}
+
+// Send waits until it can send v on c. It returns false if ctx ends first. If both are ready, either may win.
+func Send[T any](ctx context.Context, c chan<- T, v T) bool {
+	select {
+	case c <- v:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // Closed reports whether c is closed, without blocking. Nothing may be sent on c.
 func Closed(c <-chan struct{}) bool {
 	select {

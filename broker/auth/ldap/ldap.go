@@ -28,6 +28,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/internal/hostaddr"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Login is the identity used to bind to the directory. The zero Login binds with the client's own credentials.
@@ -252,9 +253,7 @@ func contextError(ctx context.Context, err error) error {
 
 // connectAny connects and binds to the first available server. The connection is closed when ctx ends.
 func (b *Backend) connectAny(ctx context.Context, as Login) (*goldap.Conn, error) {
-	select {
-	case b.slots <- struct{}{}:
-	case <-ctx.Done():
+	if !wait.Send(ctx, b.slots, struct{}{}) {
 		return nil, ctx.Err()
 	}
 	end, _ := ctx.Deadline() // callers always set a deadline

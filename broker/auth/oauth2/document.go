@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // document caches something that an identity provider publishes. Callers share one fetch, which runs in the background for at most
@@ -61,9 +63,7 @@ func (d *document[T]) finish(value T, err error) {
 // await waits for a channel from refresh, and returns the newest value. The value is valid even with an error, but may be old or zero.
 func (d *document[T]) await(ctx context.Context, done <-chan struct{}) (T, error) {
 	if done != nil {
-		select {
-		case <-done:
-		case <-ctx.Done():
+		if !wait.On(ctx, done) {
 			return d.cached().value, ctx.Err()
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // limiter limits the connections of a service. To admit a connection at the limit, it finds the address with the most idle connections and
@@ -197,10 +197,7 @@ func Penalize(w http.ResponseWriter, r *http.Request) {
 		default:
 		}
 	}
-	select {
-	case <-time.After(auth.LoginPenalty):
-	case <-stopping:
-	}
+	wait.Within(auth.LoginPenalty, stopping)
 }
 
 // body is a request body whose connection counts as idle during reads.

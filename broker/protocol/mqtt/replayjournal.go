@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/wait"
 	"github.com/warrenmq/warren/internal/xmaps"
 )
 
@@ -84,12 +85,10 @@ func (j *journal) schedule() {
 
 // commit returns when all earlier changes are committed. The caller must not hold outbox.mu.
 func (j *journal) commit(ctx context.Context) error {
-	select {
-	case j.turn <- struct{}{}:
-		defer func() { <-j.turn }()
-	case <-ctx.Done():
+	if !wait.Send(ctx, j.turn, struct{}{}) {
 		return ctx.Err()
 	}
+	defer func() { <-j.turn }()
 	b := j.box
 	b.mu.Lock()
 	needed := len(j.changed) > 0 || j.unconfirmed

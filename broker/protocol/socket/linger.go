@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // LastFramesTimeout limits the time for a client to read the last frames of a connection that the server ends.
@@ -16,9 +17,7 @@ const ClientCloseTimeout = 30 * time.Second
 // Linger discards the client's input until written is closed; see Writer.Close. After ctx is done, the wait is limited to LastFramesTimeout.
 func Linger(ctx context.Context, nc *listener.Conn, written <-chan struct{}) {
 	defer context.AfterFunc(ctx, func() {
-		select {
-		case <-written:
-		case <-time.After(LastFramesTimeout):
+		if !wait.Within(LastFramesTimeout, written) {
 			nc.Close()
 		}
 	})()

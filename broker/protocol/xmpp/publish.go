@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -89,9 +90,7 @@ type publishes struct {
 
 // add registers a pending publish and returns its confirm tag. It blocks while maxUnconfirmed publishes are pending.
 func (ps *publishes) add(ctx context.Context, p publish) (uint64, error) {
-	select {
-	case ps.slots <- struct{}{}:
-	case <-ctx.Done():
+	if !wait.Send(ctx, ps.slots, struct{}{}) {
 		return 0, ctx.Err()
 	}
 	ps.mu.Lock()

@@ -9,6 +9,8 @@ import (
 	collector "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	trace "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"google.golang.org/grpc"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // room is the capacity of the span buffer. Exports block when the buffer is full.
@@ -26,9 +28,7 @@ func Collect(tb testing.TB) (endpoint string, spans <-chan *trace.Span) {
 		for _, r := range request.ResourceSpans {
 			for _, s := range r.ScopeSpans {
 				for _, span := range s.Spans {
-					select {
-					case got <- span:
-					case <-ctx.Done():
+					if !wait.Send(ctx, got, span) {
 						return nil, ctx.Err()
 					}
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -50,9 +51,7 @@ func (g Gate) Reserve(ctx context.Context, n int) (endTurn func(), err error) {
 	if g.account.TryAcquireFree(int64(n)) {
 		return nil, nil
 	}
-	select {
-	case g.turn <- struct{}{}:
-	case <-ctx.Done():
+	if !wait.Send(ctx, g.turn, struct{}{}) {
 		return nil, ctx.Err()
 	}
 	end := sync.OnceFunc(func() { <-g.turn })

@@ -172,12 +172,10 @@ func (sc *objectScrubber) pass(ctx context.Context) bool {
 // scrubInTurn verifies one object, and then keeps the node's turn for as long as the rate requires. It returns false if ctx has ended.
 func (sc *objectScrubber) scrubInTurn(ctx context.Context, number, size uint64) bool {
 	n := sc.archive.node
-	select {
-	case n.scrubbing <- struct{}{}:
-		defer func() { <-n.scrubbing }()
-	case <-ctx.Done():
+	if !wait.Send(ctx, n.scrubbing, struct{}{}) {
 		return false
 	}
+	defer func() { <-n.scrubbing }()
 	pause := time.Duration(float64(max(size, minScrubBytes)) / float64(n.cfg.Storage.ObjectScrubRate) * float64(time.Second))
 	sc.scrub(ctx, number, pause)
 	if ctx.Err() != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // statTimeout limits how long a store that hangs can delay the work on local files.
@@ -79,12 +80,10 @@ func (n *Node) verifyObject(ctx context.Context, id streamfile.ID, uploader stri
 
 // uploadFile copies a local file to the store, and returns once it has read the object back and verified it.
 func (n *Node) uploadFile(ctx context.Context, id streamfile.ID, uploader string) error {
-	select {
-	case n.uploading <- struct{}{}:
-		defer func() { <-n.uploading }()
-	case <-ctx.Done():
+	if !wait.Send(ctx, n.uploading, struct{}{}) {
 		return context.Cause(ctx)
 	}
+	defer func() { <-n.uploading }()
 	if err := n.checkOwner(ctx); err != nil {
 		return err
 	}

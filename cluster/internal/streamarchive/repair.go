@@ -359,10 +359,8 @@ func (r *Repairer) await(segment *queue.Segment, err error) bool {
 		if time.Since(began) >= segmentRepairWait || !r.isListed(segment) {
 			return false
 		}
-		select {
-		case <-r.archive.Closed:
+		if wait.Within(segmentPoll, r.archive.Closed) {
 			return false
-		case <-time.After(segmentPoll):
 		}
 	}
 	return true

@@ -172,12 +172,10 @@ func (w *segmentWriter) write(ctx context.Context, segment *queue.Segment) (id s
 	}
 	w.current.Store(segment)
 	defer w.current.Store(nil)
-	select {
-	case a.node.copying <- struct{}{}:
-		defer func() { <-a.node.copying }()
-	case <-ctx.Done():
+	if !wait.Send(ctx, a.node.copying, struct{}{}) {
 		return id, context.Cause(ctx)
 	}
+	defer func() { <-a.node.copying }()
 	if err := w.check(segment, 0); err != nil {
 		return id, err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"path"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // asideCopies lists the set-aside copies of one file. The store replaces it to discard a result, so a late result has no effect.
@@ -20,12 +22,10 @@ type asideCopies struct {
 func (s *Store) IntactAside(ctx context.Context, id ID) (ReadFunc, error) {
 	c, known := s.asideResult(id)
 	if c != nil && !known.checked {
-		select {
-		case s.checking <- struct{}{}:
-			defer func() { <-s.checking }()
-		case <-ctx.Done():
+		if !wait.Send(ctx, s.checking, struct{}{}) {
 			return nil, ctx.Err()
 		}
+		defer func() { <-s.checking }()
 		c, known = s.asideResult(id)
 	}
 	if c != nil && !known.checked {

@@ -116,10 +116,7 @@ func (t *Transport) DialTimeout(to string, timeout time.Duration) (net.Conn, err
 	switch {
 	case !answers:
 		if timeout > 0 {
-			select {
-			case <-time.After(timeout):
-			case <-t.closed:
-			}
+			wait.Within(timeout, t.closed)
 		}
 		return nil, dialError(dest, errors.New("i/o timeout"))
 	case receiver == nil:

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/broker/optional/simulator"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -87,9 +88,7 @@ func (d *Definitions) Err() error {
 func (d *Definitions) takeCopy(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, copyWait)
 	defer cancel()
-	select {
-	case d.Turn <- struct{}{}:
-	case <-ctx.Done():
+	if !wait.Send(ctx, d.Turn, struct{}{}) {
 		return api.Unavailable(fmt.Errorf("the node is busy with another dry run; try again: %w", ctx.Err()))
 	}
 	account, err := d.Memory.Reserve(ctx, d.Memory.Budget.QueryBytes())

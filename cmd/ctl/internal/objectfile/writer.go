@@ -147,9 +147,7 @@ func (b *backlog) Read(p []byte) (int, error) {
 		if ready {
 			return n, err
 		}
-		select {
-		case <-b.readable:
-		case <-b.ctx.Done():
+		if !wait.On(b.ctx, b.readable) {
 			return 0, b.ctx.Err()
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -106,9 +107,7 @@ func readAhead(ctx context.Context, next func() (Input, error)) <-chan inputResu
 	go func() {
 		for {
 			in, err := next()
-			select {
-			case results <- inputResult{in, err}:
-			case <-ctx.Done():
+			if !wait.Send(ctx, results, inputResult{in, err}) {
 				return
 			}
 			if err != nil {

@@ -163,13 +163,11 @@ func (q *Queue) send(ctx context.Context, deliveries []delivery) error {
 		}
 		messages[i] = d.Message
 	}
-	select {
-	case q.out <- messages:
-		q.sent, q.forwarded = q.sent+len(messages), q.forwarded+len(messages)
-		return nil
-	case <-ctx.Done():
+	if !wait.Send(ctx, q.out, messages) {
 		return ctx.Err()
 	}
+	q.sent, q.forwarded = q.sent+len(messages), q.forwarded+len(messages)
+	return nil
 }
 
 func (q *Queue) awaitAcks(ctx context.Context) error {

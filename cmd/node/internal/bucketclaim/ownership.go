@@ -159,13 +159,11 @@ func (o *Ownership) step(ctx context.Context) error {
 }
 
 func (o *Ownership) write(ctx context.Context, f func() error) error {
-	select {
-	case o.writing <- struct{}{}:
-		defer func() { <-o.writing }()
-		return f()
-	case <-ctx.Done():
+	if !wait.Send(ctx, o.writing, struct{}{}) {
 		return context.Cause(ctx)
 	}
+	defer func() { <-o.writing }()
+	return f()
 }
 
 func (o *Ownership) isLoaded() bool {

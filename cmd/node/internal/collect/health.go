@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/gauge"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // assessmentWait limits how long a scrape waits for the health model. The query of the other nodes ends sooner, but this node's own part
@@ -121,12 +122,10 @@ func (h *Health) addCluster(f *metrics.Families, c *health.Cluster) {
 // await returns the health of the cluster, or nil if that takes too long.
 func (h *Health) await() *health.Cluster {
 	a := h.start()
-	select {
-	case <-a.done:
-		return a.result
-	case <-time.After(assessmentWait):
+	if !wait.Within(assessmentWait, a.done) {
 		return nil
 	}
+	return a.result
 }
 
 func (h *Health) start() *assessment {

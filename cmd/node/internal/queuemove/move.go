@@ -71,12 +71,10 @@ func newMove(m *Mover, q *topology.Queue, engine *leader.Engine, replica *group.
 func (m *move) run(ctx context.Context) {
 	if !m.isHeld() { // a held queue must not wait for other copies
 		m.disk.reserve(ctx)
-		select {
-		case m.slots <- struct{}{}:
-			defer func() { <-m.slots }()
-		case <-ctx.Done():
+		if !wait.Send(ctx, m.slots, struct{}{}) {
 			return
 		}
+		defer func() { <-m.slots }()
 	}
 	began := time.Now()
 	m.progressed = began

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/mqttcopy"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 var errOvertaken = errors.New("a later change of retained messages was committed first")
@@ -87,9 +88,7 @@ func (s *server) awaitMeta(ctx context.Context, log leader.Log, r *mqttstate.Ret
 
 // commit commits all waiting forwards and then the request's commands. It returns the statuses of the commands.
 func (s *server) commit(ctx context.Context, log leader.Log, r *mqttstate.RetainedRequest, expireAt uint64) ([]queue.RetainedStatus, error) {
-	select {
-	case s.turn <- struct{}{}:
-	case <-ctx.Done():
+	if !wait.Send(ctx, s.turn, struct{}{}) {
 		return nil, ctx.Err()
 	}
 	endTurn := sync.OnceFunc(func() { <-s.turn })

@@ -139,12 +139,10 @@ func (s *Store) ReadRetained(ctx context.Context, q mqttstate.RetainedQuery) (mq
 	if q.MaxBytes > edge.LargeRetainedPage {
 		slots = s.largeReads
 	}
-	select {
-	case slots <- struct{}{}:
-		defer func() { <-slots }()
-	case <-ctx.Done():
+	if !wait.Send(ctx, slots, struct{}{}) {
 		return mqttstate.RetainedPage{}, unavailable(ctx.Err())
 	}
+	defer func() { <-slots }()
 	reply, err := s.call(ctx, &mqttstate.RetainedRequest{Query: &q})
 	if err != nil {
 		return mqttstate.RetainedPage{}, err
