@@ -133,13 +133,12 @@ func (l *link) write() {
 }
 
 func (l *link) sendHeartbeats(interval time.Duration) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
+	ticks := time.Tick(interval)
 	for {
 		select {
 		case <-l.done:
 			return
-		case <-ticker.C:
+		case <-ticks:
 		}
 		l.mu.Lock()
 		if len(l.out) == 0 {

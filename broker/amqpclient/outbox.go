@@ -123,9 +123,7 @@ func (o *outbox) take(spare []byte) []byte {
 func (o *outbox) run(w io.Writer, interval time.Duration, done <-chan struct{}) error {
 	var ticks <-chan time.Time
 	if interval > 0 {
-		ticker := time.NewTicker(interval)
-		defer ticker.Stop()
-		ticks = ticker.C
+		ticks = time.Tick(interval)
 	}
 	var buf []byte
 	for {

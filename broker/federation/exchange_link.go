@@ -333,13 +333,12 @@ func (x *exchangeLink) run(ctx context.Context, changed <-chan struct{}) error {
 
 // followBindings propagates local binding changes to the upstream. It returns nil when ctx ends.
 func (x *exchangeLink) followBindings(ctx context.Context, changed <-chan struct{}) (err error) {
-	check := time.NewTicker(checkInterval)
-	defer check.Stop()
+	check := time.Tick(checkInterval)
 	for err == nil && ctx.Err() == nil {
 		select {
 		case <-changed:
 			err = x.copyBindings(ctx)
-		case <-check.C:
+		case <-check:
 			if err = x.repairBindings(ctx); err == nil {
 				err = x.renewMarker(ctx)
 			}

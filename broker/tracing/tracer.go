@@ -135,8 +135,7 @@ func (t *Tracer) Run(ctx context.Context) error {
 	exporting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(t.timeout, cancel) })()
-	tick := time.NewTicker(every)
-	defer tick.Stop()
+	tick := time.Tick(every)
 	var batch []*trace.Span
 	for {
 		select {
@@ -145,7 +144,7 @@ func (t *Tracer) Run(ctx context.Context) error {
 			if len(batch) < batchMax {
 				continue
 			}
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			for len(t.spans) > 0 && len(batch) < spansMax {
 				batch = append(batch, <-t.spans)

@@ -119,9 +119,8 @@ func (src *localSource) holdUntilEnd(alarmed bool) {
 	defer close(src.ended)
 	defer src.resume()
 	defer src.capture.Release()
-	poll := time.NewTicker(alarmPoll)
-	defer poll.Stop()
-	for wait.On(src.ctx, poll.C) {
+	poll := time.Tick(alarmPoll)
+	for wait.On(src.ctx, poll) {
 		before := alarmed
 		if alarmed = src.service.cfg.DiskAlarm(); alarmed && !before {
 			src.cancel(errDiskAlarm)

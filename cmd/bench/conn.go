@@ -225,13 +225,12 @@ func (c *conn) write(frames []byte) error {
 
 // sendHeartbeats sends heartbeats until the connection closes. Connection errors are left for the read loop to report.
 func (c *conn) sendHeartbeats(interval time.Duration) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
+	ticks := time.Tick(interval)
 	for {
 		select {
 		case <-c.ended:
 			return
-		case <-ticker.C:
+		case <-ticks:
 			if c.write(wire.AppendHeartbeat(nil)) != nil {
 				return
 			}

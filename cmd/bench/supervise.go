@@ -15,14 +15,13 @@ const pollInterval = 50 * time.Millisecond
 
 // poll calls the check function repeatedly until it returns true, a client fails or ctx is canceled.
 func (r *run) poll(ctx context.Context, check func(now time.Duration) (done bool, err error)) error {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(pollInterval)
 	for {
 		if done, err := check(r.now()); done || err != nil {
 			return err
 		}
 		select {
-		case <-ticker.C:
+		case <-ticks:
 		case err := <-r.failed:
 			return err
 		case <-ctx.Done():

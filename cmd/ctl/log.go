@@ -94,18 +94,16 @@ func fetchLog(c *call, node string, after uint64, most int) (part logged, err er
 
 // followLog prints new log lines for the duration d.
 func followLog(c *call, node string, d time.Duration) error {
-	over := time.NewTimer(d)
-	defer over.Stop()
-	poll := time.NewTicker(logEvery)
-	defer poll.Stop()
+	over := time.After(d)
+	poll := time.Tick(logEvery)
 	last, err := fetchLog(c, node, 0, 0)
 	for err == nil {
 		select {
-		case <-over.C:
+		case <-over:
 			return nil
 		case <-c.ctx.Done():
 			return c.ctx.Err()
-		case <-poll.C:
+		case <-poll:
 		}
 		if last, err = fetchLog(c, node, last.Next, logAtOnce); err != nil {
 			break
@@ -155,10 +153,8 @@ func auditEntries(c *call) (list []json.RawMessage, err error) {
 
 // followEvents prints new audit entries for the duration d.
 func followEvents(c *call, wanted *regexp.Regexp, d time.Duration) error {
-	over := time.NewTimer(d)
-	defer over.Stop()
-	poll := time.NewTicker(logEvery)
-	defer poll.Stop()
+	over := time.After(d)
+	poll := time.Tick(logEvery)
 	before := make(map[string]bool)
 	for first := true; ; first = false {
 		list, err := auditEntries(c)
@@ -177,11 +173,11 @@ func followEvents(c *call, wanted *regexp.Regexp, d time.Duration) error {
 		}
 		before = now
 		select {
-		case <-over.C:
+		case <-over:
 			return nil
 		case <-c.ctx.Done():
 			return c.ctx.Err()
-		case <-poll.C:
+		case <-poll:
 		}
 	}
 }

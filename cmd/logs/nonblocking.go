@@ -57,12 +57,10 @@ func (n *nonblocking) Write(text []byte) (int, error) {
 	if !idle {
 		return len(text), nil
 	}
-	timer := time.NewTimer(writeWait)
-	defer timer.Stop()
 	select {
 	case err := <-line.result:
 		return len(text), err
-	case <-timer.C:
+	case <-time.After(writeWait):
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -82,13 +82,12 @@ func (p *parts) failure() error {
 // stopAll stops the parts one at a time, in reverse order. If the overall timeout expires, stopAll cancels all remaining parts except the
 // stores and returns an error. The caller must then call finishStopping.
 func (p *parts) stopAll(within time.Duration) error {
-	deadline := time.NewTimer(within)
-	defer deadline.Stop()
+	deadline := time.After(within)
 	for i, one := range slices.Backward(p.running) {
 		one.stop()
 		select {
 		case <-one.done:
-		case <-deadline.C:
+		case <-deadline:
 			p.logger.Warn("component did not stop in time", "component", one.name)
 			for _, rest := range p.running[:i] {
 				if !rest.store {

@@ -163,14 +163,13 @@ func (d *dev) startAll() error {
 func (d *dev) follow(ctx context.Context) error {
 	d.following.Store(true)
 	ended := make(map[*devNode]time.Time) // exit time of each node, kept until the node is ready again
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
+	tick := time.Tick(200 * time.Millisecond)
 	for {
 		select {
 		case <-ctx.Done():
 			fmt.Fprintln(d.out, "stopping")
 			return nil
-		case <-tick.C:
+		case <-tick:
 			if d.isDown() {
 				d.stayDown(ctx)
 			}
@@ -335,8 +334,7 @@ func (d *dev) startingLine() string {
 // waitReady waits until every node serves clients, except the nodes that were removed from the cluster.
 func (d *dev) waitReady(ctx context.Context) error {
 	fmt.Fprintln(d.out, d.startingLine())
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
+	tick := time.Tick(50 * time.Millisecond)
 	slow := time.After(20 * time.Second)
 	for {
 		ready := 0
@@ -357,7 +355,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 			}
 		case <-slow:
 			fmt.Fprintf(d.out, "only %d of %d nodes are ready after 20 s; see the logs in %s\n", ready, d.nodes, d.data)
-		case <-tick.C:
+		case <-tick:
 		}
 	}
 }

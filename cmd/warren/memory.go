@@ -51,9 +51,8 @@ type heap struct {
 // releaseIdleMemory returns unused memory to the operating system after busy periods, until ctx ends. Without it, Go would retain about
 // twice the size of the live heap.
 func releaseIdleMemory(ctx context.Context) {
-	tick := time.NewTicker(spareEvery)
-	defer tick.Stop()
-	for last := readHeap(); wait.On(ctx, tick.C); {
+	tick := time.Tick(spareEvery)
+	for last := readHeap(); wait.On(ctx, tick); {
 		now := readHeap()
 		if now.worth(now.allocated - last.allocated) {
 			debug.FreeOSMemory()

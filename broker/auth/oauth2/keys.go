@@ -108,9 +108,8 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 
 // keepFresh fetches the keys periodically, from the first login that needs them until ctx ends.
 func (k *keys) keepFresh(ctx context.Context, logger *slog.Logger) {
-	ticker := time.NewTicker(refreshInterval)
-	defer ticker.Stop()
-	for wait.On(ctx, ticker.C) {
+	ticks := time.Tick(refreshInterval)
+	for wait.On(ctx, ticks) {
 		if k.fetchedAt().IsZero() {
 			continue
 		}

@@ -56,13 +56,12 @@ func (b *outbox) sendSys(fresh []*subscription) {
 }
 
 func (s *sysSender) run(ctx context.Context) {
-	ticker := time.NewTicker(sysInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(sysInterval)
 	for {
 		select {
 		case <-s.wake:
 			s.sendCurrent(ctx)
-		case <-ticker.C:
+		case <-ticks:
 			if !s.continues() {
 				return
 			}

@@ -174,8 +174,7 @@ func (c *conn) run(ctx context.Context, inputs <-chan input, stopping <-chan err
 	if err := c.findSubscribers(ctx); err != nil {
 		return err
 	}
-	ticker := time.NewTicker(tickInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(tickInterval)
 	c.pings.heardAt = time.Now()
 	for !c.closing || !c.pings.idle() {
 		c.pingIfNeeded()
@@ -194,7 +193,7 @@ func (c *conn) run(ctx context.Context, inputs <-chan input, stopping <-chan err
 			if c.client.TakeWake() {
 				c.client.Attend(ctx)
 			}
-		case <-ticker.C:
+		case <-ticks:
 			if err := c.keepAlive(len(inputs) > 0); err != nil {
 				return err
 			}

@@ -26,12 +26,11 @@ const (
 //
 // Nothing keeps a removed message in its log, so the record never delays compaction. A message that is already gone counts as a gap.
 func (r *Record) Run(ctx context.Context, exists func(vhost string) bool) error {
-	forget := time.NewTicker(forgetInterval)
-	defer forget.Stop()
+	forget := time.Tick(forgetInterval)
 	var pause time.Duration
 	for ctx.Err() == nil {
 		select {
-		case <-forget.C:
+		case <-forget:
 			r.forgetDeleted(exists)
 		default:
 		}
@@ -45,7 +44,7 @@ func (r *Record) Run(ctx context.Context, exists func(vhost string) bool) error 
 		select {
 		case <-ctx.Done():
 		case <-r.backlog.wake:
-		case <-forget.C:
+		case <-forget:
 			r.forgetDeleted(exists)
 		}
 	}

@@ -90,8 +90,7 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 	for i, path := range paths {
 		watches[i].path = path
 	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
+	tick := time.Tick(interval)
 	for {
 		c := s.watcher(r)
 		if c == nil {
@@ -105,7 +104,7 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 		if time.Since(out.at) > keepaliveInterval && !out.write(": nothing changed\n\n") {
 			return nil
 		}
-		if !wait.On(r.Context(), tick.C) {
+		if !wait.On(r.Context(), tick) {
 			return nil
 		}
 	}

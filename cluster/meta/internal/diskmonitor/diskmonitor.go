@@ -69,13 +69,12 @@ func (g *Monitor) Fail(err error) {
 
 // Run returns an error when the disk has failed.
 func (g *Monitor) Run(ctx context.Context) error {
-	tick := time.NewTicker(g.limit / stallTicks)
-	defer tick.Stop()
+	tick := time.Tick(g.limit / stallTicks)
 	for {
 		select {
 		case err := <-g.failed:
 			return err
-		case <-tick.C:
+		case <-tick:
 			if g.hangs() {
 				return fmt.Errorf("disk stalled: a meta group write took longer than %v", g.limit)
 			}

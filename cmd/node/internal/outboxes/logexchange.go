@@ -36,12 +36,11 @@ const logExchangeCheck = 5 * time.Second
 // Run publishes log lines until ctx ends. As in RabbitMQ, the lines go to a topic exchange in the default virtual host, with the log level
 // as the routing key. A line is dropped if it is unroutable or if publishing would block.
 func (l LogExchange) Run(ctx context.Context) error {
-	ticker := time.NewTicker(logExchangeCheck)
-	defer ticker.Stop()
+	ticks := time.Tick(logExchangeCheck)
 	l.declare(ctx)
 	for {
 		select {
-		case <-ticker.C:
+		case <-ticks:
 			l.declare(ctx)
 		case line := <-l.Lines():
 			l.publish(&line)

@@ -161,14 +161,13 @@ func (c *Conn) write(frames []byte) error {
 }
 
 func (c *Conn) sendHeartbeats(interval time.Duration) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
+	ticks := time.Tick(interval)
 	heartbeat := frame.Append(nil, 0, &frame.Heartbeat{})
 	for {
 		select {
 		case <-c.aborted:
 			return
-		case <-ticker.C:
+		case <-ticks:
 			if c.write(heartbeat) != nil {
 				return // the next read reports the cause
 			}
