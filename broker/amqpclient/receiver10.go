@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 var errReclaimed = errors.New("the server took back unsettled deliveries, probably because of its consumer timeout")
@@ -191,10 +192,7 @@ func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 	r.inbox, r.backlog = nil, 0
 	r.notifyLocked()
 	if r.noAck {
-		ids := make([]uint32, len(transfers))
-		for i, t := range transfers {
-			ids[i] = t.ID
-		}
+		ids := xslices.Map(transfers, func(t Transfer) uint32 { return t.ID })
 		r.settleLocked(ids, wire10.Accepted{})
 	}
 	return transfers, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // FromReceiver consumes from an AMQP 1.0 link opened by the connect function. The messages have AMQP10 set.
@@ -39,11 +40,7 @@ func (s amqp10Source) Receive(ctx context.Context) ([]Message, error) {
 }
 
 func (s amqp10Source) Ack(tags []uint64) error {
-	ids := make([]uint32, len(tags))
-	for i, tag := range tags {
-		ids[i] = uint32(tag)
-	}
-	return s.Accept(ids)
+	return s.Accept(xslices.Map(tags, func(tag uint64) uint32 { return uint32(tag) }))
 }
 
 // ToSender publishes to address on an AMQP 1.0 link opened by the connect function. Messages must have AMQP10 set.

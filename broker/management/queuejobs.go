@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // unackedLimitJSON holds the extra statistics of a queue with max-unacked.
@@ -45,9 +46,7 @@ func showFairBacklogs(r *http.Request, q *topology.Queue, s *queueStats) []keyBa
 	if topology.CheckExclusive(q, "") != nil && !api.CallerOf(r.Context()).IsAdministrator() {
 		return nil
 	}
-	list := []keyBacklogJSON{}
-	for _, b := range s.from.FairBacklogs {
-		list = append(list, keyBacklogJSON{strings.ToValidUTF8(b.Key, "\uFFFD"), b.Ready, b.Unacked})
-	}
-	return list
+	return xslices.Map(s.from.FairBacklogs, func(b leader.KeyBacklog) keyBacklogJSON {
+		return keyBacklogJSON{strings.ToValidUTF8(b.Key, "\uFFFD"), b.Ready, b.Unacked}
+	})
 }

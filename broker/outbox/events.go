@@ -194,11 +194,9 @@ func annotationValue(value any) any {
 	case events.Arguments:
 		return annotationValue(map[string]any(v))
 	case map[string]any:
-		m := make(wire10.Map, 0, len(v))
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			m = append(m, wire10.Entry{Key: annotationValue(key), Value: annotationValue(v[key])})
-		}
-		return m
+		return wire10.Map(xslices.Map(slices.Sorted(maps.Keys(v)), func(key string) wire10.Entry {
+			return wire10.Entry{Key: annotationValue(key), Value: annotationValue(v[key])}
+		}))
 	}
 	return topology.Term(value)
 }

@@ -150,13 +150,8 @@ func (v *view) hasMajority(g GroupInfo) bool {
 func placeable(all []Node, groups []GroupInfo, alive map[string]bool) []placement.Node {
 	nodes := make([]placement.Node, 0, len(all))
 	for _, n := range all {
-		p := placement.Node{ID: n.ID, Zone: n.Zone, Closed: !alive[n.ID] || n.closed()}
-		for _, g := range groups {
-			if slices.Contains(g.Target, n.ID) {
-				p.Load++
-			}
-		}
-		nodes = append(nodes, p)
+		load := xslices.Count(groups, func(g GroupInfo) bool { return slices.Contains(g.Target, n.ID) })
+		nodes = append(nodes, placement.Node{ID: n.ID, Zone: n.Zone, Closed: !alive[n.ID] || n.closed(), Load: load})
 	}
 	return nodes
 }

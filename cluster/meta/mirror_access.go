@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -42,16 +43,10 @@ func wantedAccess(have, primary Access, p *pair.State, vhosts map[string]bool) A
 		}
 	}
 	for _, from := range [...]*Access{&have, &primary} {
-		for _, one := range from.Permissions {
-			if source[one.User] == from && vhosts[one.VHost] {
-				want.Permissions = append(want.Permissions, one)
-			}
-		}
-		for _, one := range from.Topics {
-			if source[one.User] == from && vhosts[one.VHost] {
-				want.Topics = append(want.Topics, one)
-			}
-		}
+		permissions := xslices.Filter(from.Permissions, func(one auth.Permission) bool { return source[one.User] == from && vhosts[one.VHost] })
+		topics := xslices.Filter(from.Topics, func(one auth.TopicPermission) bool { return source[one.User] == from && vhosts[one.VHost] })
+		want.Permissions = append(want.Permissions, permissions...)
+		want.Topics = append(want.Topics, topics...)
 		for user, limits := range from.Limits {
 			if source[user] == from {
 				want.Limits[user] = limits

@@ -294,14 +294,12 @@ func backupColumns() []string {
 }
 
 func backupRows(s *backup.Summary) []row {
-	rows := make([]row, len(s.Queues))
-	for i, q := range s.Queues {
-		rows[i] = row{
+	return xslices.Map(s.Queues, func(q backup.QueueSummary) row {
+		return row{
 			"vhost": q.VHost, "name": q.Name, "kind": q.Kind.String(),
 			"messages": q.Queued, "scheduled": q.Scheduled, "dead_lettered": q.DeadLettered, "body_bytes": q.BodyBytes,
 		}
-	}
-	return rows
+	})
 }
 
 func describeBackup(s *backup.Summary) string {

@@ -27,10 +27,9 @@ func listenerCommands() []*command {
 				}
 				c.out.banner("Asking node %s to report its protocol listeners ...", name)
 				if f := c.out.formatted(); f == "csv" || f == "erlang" {
-					rows := make([]row, len(list))
-					for i, l := range list {
-						rows[i] = row{"node": l.Node, "protocol": l.Protocol, "interface": l.IPAddress, "port": l.Port, "purpose": l.purpose()}
-					}
+					rows := xslices.Map(list, func(l listener) row {
+						return row{"node": l.Node, "protocol": l.Protocol, "interface": l.IPAddress, "port": l.Port, "purpose": l.purpose()}
+					})
 					return c.out.rows(columns("node protocol interface port purpose"), rows)
 				}
 				return c.out.print(strings.Join(texts(list), "\n"), map[string]any{"result": "ok", "node": name, "listeners": described(list)})
@@ -132,11 +131,9 @@ func (l listener) purpose() string {
 
 // described converts listeners to the form printed by --formatter json.
 func described(list []listener) []map[string]any {
-	out := make([]map[string]any, len(list))
-	for i, l := range list {
-		out[i] = map[string]any{"node": l.Node, "protocol": l.Protocol, "interface": l.interfaceAddress(), "port": l.Port, "purpose": l.purpose()}
-	}
-	return out
+	return xslices.Map(list, func(l listener) map[string]any {
+		return map[string]any{"node": l.Node, "protocol": l.Protocol, "interface": l.interfaceAddress(), "port": l.Port, "purpose": l.purpose()}
+	})
 }
 
 // protocol converts a protocol alias to the name reported by listeners.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/plural"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // selection holds the criteria for selecting messages in a queue or a delayed-message exchange.
@@ -228,10 +229,8 @@ func peekCommand() *command {
 			if c.formatter == "json" {
 				return c.out.printJSON(map[string]any{"result": "ok", "message": found})
 			}
-			var rows []row
-			for _, key := range columns("payload exchange routing_key redelivered number state published_at properties") {
-				rows = append(rows, row{"keys": key, "values": found[key]})
-			}
+			keys := columns("payload exchange routing_key redelivered number state published_at properties")
+			rows := xslices.Map(keys, func(key string) row { return row{"keys": key, "values": found[key]} })
 			return c.out.rows(columns("keys values"), rows)
 		},
 	}

@@ -73,11 +73,7 @@ func fetchStatus(c *call) (*nodeStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range nodes {
-		if n.Name == s.overview.Node {
-			s.node = n
-		}
-	}
+	s.node = xslices.Find(nodes, func(n nodeJSON) bool { return n.Name == s.overview.Node })
 	if s.node.OS == "" && c.node.IsLocal() {
 		s.node.OS = runtime.GOOS
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -337,12 +338,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 	tick := time.Tick(50 * time.Millisecond)
 	slow := time.After(20 * time.Second)
 	for {
-		ready := 0
-		for _, n := range d.procs {
-			if n.removed || n.serves(ctx) {
-				ready++
-			}
-		}
+		ready := xslices.Count(d.procs, func(n *devNode) bool { return n.removed || n.serves(ctx) })
 		if ready == d.nodes {
 			return nil
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/ctl"
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 	"github.com/warrenmq/warren/cmd/internal/suggest"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // checkCommandLines makes cmd and its subcommands reject empty arguments, empty flags and repeated flags.
@@ -38,10 +39,7 @@ func withSuggestion(err error, root *cobra.Command, args []string) error {
 	if len(args) == 0 || err.Error() != fmt.Sprintf("unknown command %q for %q", args[0], root.Name()) {
 		return err
 	}
-	names := []string{"ctl"}
-	for _, c := range root.Commands() {
-		names = append(names, c.Name())
-	}
+	names := append([]string{"ctl"}, xslices.Map(root.Commands(), (*cobra.Command).Name)...)
 	like := suggest.Similar(args[0], names)
 	switch strings.ToLower(args[0]) {
 	case "start", "run", "up", "daemon":

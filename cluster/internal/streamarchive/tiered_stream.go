@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // tieredStream is the offloader's record of one stream. It follows the state incrementally, so that the state lock is held briefly however
@@ -103,12 +104,7 @@ func (t *tieredStream) follow(s *queue.State, q *queue.Queue, group uint64, uplo
 // facts completes the remote facts with the number of segments that have an object, which includes the recalled ones.
 func (t *tieredStream) facts() remoteFacts {
 	f := t.remote
-	f.objects = t.offloaded
-	for _, s := range t.local {
-		if s.Uploader != "" {
-			f.objects++
-		}
-	}
+	f.objects = t.offloaded + xslices.Count(t.local, func(s *localSegment) bool { return s.Uploader != "" })
 	return f
 }
 

@@ -119,10 +119,7 @@ func (c *Cluster) Close() error {
 	for _, n := range c.Nodes {
 		n.Kill()
 	}
-	var errs []error
-	for _, n := range c.Nodes {
-		errs = append(errs, n.close())
-	}
+	errs := xslices.Map(c.Nodes, (*Node).close)
 	if err := errors.Join(append(errs, os.RemoveAll(c.dir))...); err != nil {
 		return fmt.Errorf("nodetest: %w", err)
 	}

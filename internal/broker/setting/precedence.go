@@ -1,6 +1,10 @@
 package setting
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/internal/xslices"
+)
 
 // Rule chooses between two sources that both set a setting (compatibility rows K2 and K3).
 type Rule uint8
@@ -59,13 +63,8 @@ func (d *Values) amount(v any) (int64, bool) {
 func join(a, b any) []any {
 	first, _ := a.([]any)
 	second, _ := b.([]any)
-	joined := slices.Clone(first)
-	for _, v := range second {
-		if !slices.Contains(first, v) {
-			joined = append(joined, v)
-		}
-	}
-	return joined
+	added := xslices.Filter(second, func(v any) bool { return !slices.Contains(first, v) })
+	return append(slices.Clone(first), added...)
 }
 
 // Merged returns the value of a key that both a policy and an operator policy have.

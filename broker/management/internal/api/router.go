@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Params holds the unescaped path parameters by name.
@@ -84,12 +86,8 @@ func (r *resource) match(segments []string) (Params, bool) {
 
 // allow lists the methods of a resource in RabbitMQ's order.
 func (r *resource) allow() string {
-	var list []string
-	for _, m := range []string{http.MethodHead, http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete} {
-		if r.methods[m] != nil {
-			list = append(list, m)
-		}
-	}
+	order := []string{http.MethodHead, http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete}
+	list := xslices.Filter(order, func(m string) bool { return r.methods[m] != nil })
 	return strings.Join(append(list, http.MethodOptions), ", ")
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/internal/remedy"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // The verdicts of a Report.
@@ -177,10 +178,7 @@ func count[N int | uint64](n N, noun string) string {
 // list joins values with commas, and abbreviates a long list.
 func list[T any](values []T) string {
 	const shown = 12
-	var texts []string
-	for _, v := range values[:min(shown, len(values))] {
-		texts = append(texts, fmt.Sprint(v))
-	}
+	texts := xslices.Map(values[:min(shown, len(values))], func(v T) string { return fmt.Sprint(v) })
 	if len(values) > shown {
 		texts = append(texts, fmt.Sprintf("and %d more", len(values)-shown))
 	}

@@ -118,11 +118,9 @@ func wideBool(b bool) wire10.Raw {
 }
 
 func fromTable(table map[string]any) wire10.Map {
-	m := make(wire10.Map, 0, len(table))
-	for _, key := range slices.Sorted(maps.Keys(table)) {
-		m = append(m, wire10.Entry{Key: strings.ToValidUTF8(key, "\uFFFD"), Value: fromField(table[key])})
-	}
-	return m
+	return wire10.Map(xslices.Map(slices.Sorted(maps.Keys(table)), func(key string) wire10.Entry {
+		return wire10.Entry{Key: strings.ToValidUTF8(key, "\uFFFD"), Value: fromField(table[key])}
+	}))
 }
 
 func fromField(value any) any {

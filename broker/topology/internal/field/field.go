@@ -97,10 +97,9 @@ func Term(v any) string {
 		parts := xslices.Map(v, func(e any) string { return fmt.Sprintf("{%s,%s}", Type(e), Term(e)) })
 		return "[" + strings.Join(parts, ",") + "]"
 	case map[string]any:
-		parts := make([]string, 0, len(v))
-		for _, k := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, fmt.Sprintf("{%s,%s,%s}", policy.BinaryTerm(k), Type(v[k]), Term(v[k])))
-		}
+		parts := xslices.Map(slices.Sorted(maps.Keys(v)), func(k string) string {
+			return fmt.Sprintf("{%s,%s,%s}", policy.BinaryTerm(k), Type(v[k]), Term(v[k]))
+		})
 		return "[" + strings.Join(parts, ",") + "]"
 	}
 	if d, ok := AsDecimal(v); ok {

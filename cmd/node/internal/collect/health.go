@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // assessmentWait limits how long a scrape waits for the health model. The query of the other nodes ends sooner, but this node's own part
@@ -107,11 +108,7 @@ func (h *Health) addCluster(f *metrics.Families, c *health.Cluster) {
 		if g.Leader == h.Name && g.Status != health.GroupOK {
 			groups++
 		}
-		for _, r := range g.Replicas {
-			if r.Node == h.Name && r.State != health.Counts {
-				replicas++
-			}
-		}
+		replicas += xslices.Count(g.Replicas, func(r health.Replica) bool { return r.Node == h.Name && r.State != health.Counts })
 	}
 	f.Gauge("warren_node_failures_tolerated", "Nodes that can fail now without stopping clients or any group, as seen from this node.",
 		float64(c.Tolerance.Failures))

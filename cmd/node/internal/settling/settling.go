@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -114,11 +115,9 @@ func (s *Settler) mayCommit(t edge.Target) bool {
 	if t.Group == 0 {
 		return !s.Liveness.Exited(leader.EdgeID{Node: t.Home, Epoch: t.Epoch})
 	}
-	replicas, stopped := s.View.Replicas(t.Group), 0
-	for _, p := range s.View.Peers() {
-		if slices.Contains(replicas, p.ID.Node) && s.Liveness.Exited(p.ID) && s.View.Announced(p.ID.Node, nodestate.FlagShuttingDown) {
-			stopped++
-		}
-	}
+	replicas := s.View.Replicas(t.Group)
+	stopped := xslices.Count(s.View.Peers(), func(p cluster.Peer) bool {
+		return slices.Contains(replicas, p.ID.Node) && s.Liveness.Exited(p.ID) && s.View.Announced(p.ID.Node, nodestate.FlagShuttingDown)
+	})
 	return stopped == 0 || len(replicas)-stopped > len(replicas)/2
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/internal/xslices"
@@ -41,12 +42,9 @@ func (v *View) withoutSelf(edges []leader.EdgeID) (ids []string) {
 
 // Peers returns the processes known to gossip.
 func (v *View) Peers() []cluster.Peer {
-	members := v.Members()
-	list := make([]cluster.Peer, len(members))
-	for i, m := range members {
-		list[i] = cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: m.Alive && !v.unreachable(m.ID)}
-	}
-	return list
+	return xslices.Map(v.Members(), func(m membership.Member) cluster.Peer {
+		return cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: m.Alive && !v.unreachable(m.ID)}
+	})
 }
 
 // RegisteredPeers returns the processes known to the meta group.
@@ -59,13 +57,10 @@ func (v *View) RegisteredPeers() (peers []cluster.Peer) {
 
 // MetaMembers returns the gossip members as meta.Member values.
 func (v *View) MetaMembers() []meta.Member {
-	members := v.Members()
-	list := make([]meta.Member, len(members))
-	for i, m := range members {
-		list[i] = meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: m.Alive, Unreachable: v.unreachable(m.ID) || v.pausing(m.ID),
+	return xslices.Map(v.Members(), func(m membership.Member) meta.Member {
+		return meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: m.Alive, Unreachable: v.unreachable(m.ID) || v.pausing(m.ID),
 			Ended: v.c.Liveness.Ended(leader.EdgeID{Node: m.ID, Epoch: m.Epoch})}
-	}
-	return list
+	})
 }
 
 // HomeAlive reports whether the process that hosts a transient queue counts as running. A process that is known to have exited still counts

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 	"github.com/warrenmq/warren/internal/remedy"
 	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // transfer is one attempt to restore the unreplicated messages.
@@ -74,12 +75,8 @@ func (t *transfer) checkRetained(ctx context.Context, file *backupFile, summary 
 }
 
 func (t *transfer) addLosses(losses []string) {
-	earlier := t.report.Losses
-	for _, text := range losses {
-		if !slices.Contains(earlier, text) {
-			t.report.Losses = append(t.report.Losses, text)
-		}
-	}
+	added := xslices.Filter(losses, func(text string) bool { return !slices.Contains(t.report.Losses, text) })
+	t.report.Losses = append(t.report.Losses, added...)
 }
 
 func (t *transfer) checkConsent() error {
