@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -70,9 +71,7 @@ func (d *decoder) finish(key MethodKey, payload []byte) error {
 }
 
 func decodeFault(key MethodKey, payload []byte, cause error) error {
-	if cause == nil {
-		cause = errTrailing
-	}
+	cause = cmp.Or(cause, errTrailing)
 	class, method := key.IDs()
 	e := &Error{Code: FrameError, Text: errUTF8.Error(), ClassID: class, MethodID: method, Cause: cause}
 	if !errors.Is(cause, errUTF8) {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,9 +53,7 @@ var errOtherSecret = errors.New("the other node has a different cluster secret; 
 func probeResult(seed, addr string, members []Member) ProbeResult {
 	s := ProbeResult{Seed: seed, Members: members}
 	for _, member := range members {
-		if member.ClusterID != "" {
-			s.ClusterID = member.ClusterID
-		}
+		s.ClusterID = cmp.Or(member.ClusterID, s.ClusterID)
 		if member.GossipAddr == addr || len(members) == 1 {
 			s.Name = member.Name
 		}

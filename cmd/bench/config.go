@@ -83,7 +83,7 @@ func (c *Config) Validate() error {
 }
 
 func (c *Config) checkRanges() error {
-	for _, err := range []error{
+	if err := cmp.Or(
 		inRange("publishers", c.Publishers, 0, clientsMax),
 		inRange("consumers", c.Consumers, 0, clientsMax),
 		inRange("size", c.SizeBytes, 0, wire.BodySizeMax),
@@ -94,10 +94,8 @@ func (c *Config) checkRanges() error {
 		inRange("warmup", c.Warmup, 0, durationMax),
 		inRange("duration", c.Duration, 0, durationMax),
 		inRange("timeout", c.Timeout, time.Second, time.Hour),
-	} {
-		if err != nil {
-			return err
-		}
+	); err != nil {
+		return err
 	}
 	if c.Rate != 0 && !(c.Rate >= rateMin && c.Rate <= rateMax) { // also rejects NaN
 		return fmt.Errorf("--rate %v is out of range; use %v to %d, or 0 for no limit", c.Rate, rateMin, rateMax)

@@ -76,8 +76,7 @@ func (c *Cluster) Node(name string) *Node {
 	if i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.Name == name }); i >= 0 {
 		return &c.Nodes[i]
 	}
-	n := assessNode(&NodeFacts{Name: name}, nil)
-	return &n
+	return new(assessNode(&NodeFacts{Name: name}, nil))
 }
 
 // Verdict returns Degraded if there is a problem, Unknown if something could not be confirmed, and otherwise Healthy.

@@ -211,9 +211,7 @@ func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 		if s != nil && named != nil && named != s {
 			return nil, fmt.Errorf("%w: the token names two resource servers, %q and %q", jwt.ErrTokenInvalidAudience, s.ID, named.ID)
 		}
-		if named != nil {
-			s = named
-		}
+		s = cmp.Or(named, s)
 	}
 	switch {
 	case s != nil:

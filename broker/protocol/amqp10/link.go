@@ -125,8 +125,7 @@ func (s *session) newLink(a *wire10.Attach) *link {
 		source.Filter, reply.Source = nil, &source
 	}
 	if a.Target != nil {
-		target := *a.Target
-		reply.Target = &target
+		reply.Target = new(*a.Target)
 	}
 	l := &link{s: s, name: a.Name, handle: a.Handle, jms: isJMSAttach(a), attach: a, reply: reply}
 	if a.Role == wire10.Sender {

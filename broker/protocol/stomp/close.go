@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -100,9 +101,7 @@ func (c *conn) close(reason error) <-chan struct{} {
 		if c.server.broker.Paused() {
 			timeout = core.CatchUpTimeout
 		}
-		if refusal := c.receipts.drain(timeout); refusal != nil {
-			e = refusal
-		}
+		e = cmp.Or(c.receipts.drain(timeout), e)
 	}
 	switch {
 	case e != nil:

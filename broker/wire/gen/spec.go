@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"strings"
@@ -55,9 +56,7 @@ func parseSpec(data []byte) (*spec, error) {
 		for _, m := range c.Methods {
 			for i := range m.Fields {
 				f := &m.Fields[i]
-				if f.Type == "" {
-					f.Type = types[f.Domain]
-				}
+				f.Type = cmp.Or(f.Type, types[f.Domain])
 				if goTypes[f.Type] == "" {
 					return nil, fmt.Errorf("%s.%s: field %s has unknown domain %q", c.Name, m.Name, f.Name, f.Domain)
 				}

@@ -37,10 +37,8 @@ func (n *Node) Run(ctx context.Context) {
 		return
 	}
 	for logged := ""; ; {
-		if u := n.Files.Usage(); u.Corrupt == 0 && u.SetAside == 0 {
-			if !wait.On(ctx, n.watcher.wake) {
-				return
-			}
+		if u := n.Files.Usage(); u.Corrupt == 0 && u.SetAside == 0 && !wait.On(ctx, n.watcher.wake) {
+			return
 		}
 		aside := n.Files.Usage().SetAside
 		if err := n.Files.Refresh(); err != nil && err.Error() != logged {

@@ -12,6 +12,7 @@
 package setting
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -161,9 +162,7 @@ func define(s Setting) *Setting {
 	if s.Policy.Values.Type == Any {
 		s.Policy.Values = s.Values
 	}
-	if s.Policy.Noun == "" {
-		s.Policy.Noun = s.Key + " value. Must be " + s.Policy.Values.Text
-	}
+	s.Policy.Noun = cmp.Or(s.Policy.Noun, s.Key+" value. Must be "+s.Policy.Values.Text)
 	all, byKey[s.Key] = append(all, &s), &s
 	return &s
 }

@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -71,9 +72,7 @@ func (in *Inputs) Select(s *Setting) Result {
 	var r Result
 	if arg, user, operator := in.written(s); arg != nil || user != nil || operator != nil {
 		r = in.combine(s, s.read(arg, FromArgument), s.read(user, FromPolicy), s.read(operator, FromOperatorPolicy))
-		if reason := in.inapplicable(s, r.Value); reason != "" {
-			r.Ignored = reason
-		}
+		r.Ignored = cmp.Or(in.inapplicable(s, r.Value), r.Ignored)
 	}
 	if s.QuorumDefault != nil && in.Type == Quorum && !in.NoDefaults && r.Effective() == nil {
 		return Result{Value: s.QuorumDefault, Source: FromDefault}

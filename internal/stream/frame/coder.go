@@ -1,6 +1,7 @@
 package frame
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"math/bits"
@@ -97,10 +98,7 @@ func text(c *coder, v *string) {
 
 // blob codes bytes with a 32-bit length. An empty value is encoded as null.
 func blob(c *coder, v *[]byte) {
-	size := uint32(len(*v))
-	if size == 0 {
-		size = math.MaxUint32
-	}
+	size := cmp.Or(uint32(len(*v)), math.MaxUint32)
 	number(c, &size)
 	switch {
 	case !c.decoding:

@@ -103,8 +103,7 @@ func (c *Checker) Started() error {
 
 // Report returns the node's facts for the health model. It waits neither for the disk nor for other nodes.
 func (c *Checker) Report() model.Report {
-	s := c.cfg.Meta.Status()
-	return c.report(&s)
+	return c.report(new(c.cfg.Meta.Status()))
 }
 
 // FullReport adds the evidence for a diagnosis to Report. The probes do not need it.
