@@ -38,10 +38,6 @@ func NodeName(id string) string {
 	return name
 }
 
-func identityURI(serverID string) *url.URL {
-	return &url.URL{Scheme: identityScheme, Host: identityHost, Path: "/" + serverID}
-}
-
 // PeerID returns the ServerID in the peer's certificate, or an error if there is none. Operator-provided certificates usually have none,
 // because their issuer does not know the part of a ServerID that is created with the data directory. Use CheckPeer for those.
 func PeerID(state tls.ConnectionState) (string, error) {
@@ -143,7 +139,7 @@ func (k *Keys) issue(serverID string) (*tls.Certificate, error) {
 		NotAfter:     notAfter,
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		URIs:         []*url.URL{identityURI(serverID)},
+		URIs:         []*url.URL{{Scheme: identityScheme, Host: identityHost, Path: "/" + serverID}},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, k.ca, public, k.caKey)
 	if err != nil {

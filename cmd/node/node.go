@@ -116,7 +116,7 @@ func (n *Node) run(ctx context.Context, inMaintenance bool) error {
 	if err != nil {
 		return errors.Join(n.withRecoveryAdvice(err), n.close())
 	}
-	p := newParts(n.cfg.Logger)
+	p := &parts{logger: n.cfg.Logger, failed: make(chan error, 1)}
 	err = b.start(ctx, p, inMaintenance)
 	if err == nil {
 		select {

@@ -27,10 +27,6 @@ type part struct {
 	store bool
 }
 
-func newParts(logger *slog.Logger) *parts {
-	return &parts{logger: logger, failed: make(chan error, 1)}
-}
-
 // start runs a component until stopAll is called. If the component returns early, the node stops.
 func (p *parts) start(name string, run func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())

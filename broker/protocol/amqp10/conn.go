@@ -103,7 +103,7 @@ func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	ctx = c.client.Start(ctx)
 	c.client.Logger().Debug("AMQP 1.0 client connected", "user", info.User, "vhost", info.VHost, "container", info.ContainerID)
 	c.writer.Send(output{frame: wire10.AppendFrame(nil, 0, reply)}, 0)
-	defer c.sendHeartbeats(time.Duration(c.open.IdleTimeout) * time.Millisecond)()
+	defer c.writer.SendHeartbeats(time.Duration(c.open.IdleTimeout)*time.Millisecond, output{frame: emptyFrame}, outputBytes)()
 	err := c.guarded(func() error { return c.read(ctx) })
 	c.nc.BeginClose()
 	return c.close(ctx, err)

@@ -2,7 +2,6 @@ package amqp10
 
 import (
 	"sync"
-	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/socket"
@@ -69,7 +68,3 @@ type writeError struct{ error }
 func (e *encoder) Failed(err error) { e.c.cancel(writeError{err}) }
 
 var emptyFrame = wire10.AppendFrame(nil, 0, nil)
-
-func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
-	return c.writer.SendHeartbeats(interval, output{frame: emptyFrame}, outputBytes)
-}

@@ -116,7 +116,7 @@ func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 		c.sendReceipt(first)
 		first = nil
 	}
-	defer c.sendHeartbeats(request.sendInterval)()
+	defer c.writer.SendHeartbeats(request.sendInterval, output{encoded: heartbeat}, len(heartbeat))()
 	err = c.handleFrames(ctx, first)
 	c.nc.BeginClose()
 	return c.close(err)

@@ -3,7 +3,6 @@ package stomp
 import (
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/socket"
@@ -82,7 +81,3 @@ type writeError struct{ error }
 func (e *encoder) Failed(err error) { e.c.cancel(&writeError{err}) }
 
 var heartbeat = []byte(frame.Heartbeat)
-
-func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
-	return c.writer.SendHeartbeats(interval, output{encoded: heartbeat}, len(heartbeat))
-}

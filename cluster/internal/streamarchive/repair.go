@@ -289,7 +289,8 @@ func (r *Repairer) repairAll(ctx context.Context, missing []*missingSegment) (ho
 	missing = slices.DeleteFunc(slices.Clone(missing), func(m *missingSegment) bool { return r.archive.isWriting(m.Queue, m.First) })
 	slices.Reverse(missing)
 	for batch := range slices.Chunk(missing, inventoryMax) {
-		c := r.archive.node.takeCensus(ctx, r.archive.ID, r.archive.possibleHolders(), idsOf(batch))
+		ids := xslices.Map(batch, func(m *missingSegment) streamfile.ID { return m.id })
+		c := r.archive.node.takeCensus(ctx, r.archive.ID, r.archive.possibleHolders(), ids)
 		for i, m := range batch {
 			if ctx.Err() != nil {
 				return nil, nil, ctx.Err()
@@ -376,10 +377,6 @@ func (a *Archive) needsFile(segment *queue.Segment) (yes bool) {
 func (r *Repairer) isListed(segment *queue.Segment) (yes bool) {
 	r.archive.group.Locked(func(s *queue.State) { _, yes = s.Segment(segment.Number) })
 	return yes
-}
-
-func idsOf(missing []*missingSegment) []streamfile.ID {
-	return xslices.Map(missing, func(m *missingSegment) streamfile.ID { return m.id })
 }
 
 var errSegmentRemoved = errors.New("the segment was offloaded, or removed from its stream")

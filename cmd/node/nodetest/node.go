@@ -172,7 +172,7 @@ func (n *Node) current() *process {
 
 func (n *Node) running() bool {
 	p := n.current()
-	return p != nil && !p.stopping()
+	return p != nil && !wait.Closed(p.ending)
 }
 
 // close ends the node's last process and releases its ports.
@@ -244,10 +244,6 @@ func (p *process) kill() {
 	p.network.disconnect()
 	p.gossip.Shutdown() // an in-memory transport cannot fail to shut down
 	p.abort()
-}
-
-func (p *process) stopping() bool {
-	return wait.Closed(p.ending)
 }
 
 // wait waits for the process to exit.
