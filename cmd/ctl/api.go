@@ -138,15 +138,6 @@ func (a *nodeAPI) memory(node string) (parts map[string]uint64, total uint64, er
 	return parts, total, nil
 }
 
-// healthy runs a health check of the HTTP API.
-func (a *nodeAPI) healthy(path ...string) (ok bool, reason string, err error) {
-	_, err = a.Read(a.ctx, control.Path(append([]string{"health", "checks"}, path...)...))
-	if r := refusedWith(err, http.StatusServiceUnavailable); r != nil {
-		return false, r.Reason, nil
-	}
-	return err == nil, "", err
-}
-
 // critical lists the queues and components that would lose their quorum, or have to wait for a lagging replica, if this node stopped.
 func (a *nodeAPI) critical() (names []string, err error) {
 	_, err = a.Read(a.ctx, control.Path("health", "checks", "node-is-quorum-critical"))

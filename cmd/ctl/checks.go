@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
-// checkCommands returns the health checks. A failed check exits with code 69.
-func checkCommands() []*command {
+// startupCommands returns the health checks that also run on a node that is still starting.
+func startupCommands() []*command {
 	return []*command{
 		{
 			use: "ping", section: healthChecks, whileStarting: true, tools: inBoth, short: "Checks that the node's process responds",
@@ -68,23 +69,15 @@ func checkCommands() []*command {
 				}
 				return true, fmt.Sprintf("RabbitMQ on node %s is booting", s.Name) + refusal(s)
 			}),
-		alarmsCheck("check_alarms", "Checks that no node in the cluster has a memory or disk alarm", "no alarms, local or clusterwide", false),
-		alarmsCheck("check_local_alarms", "Checks that the node has no memory or disk alarm", "no local alarms", true),
-		{
-			use: "alarms", section: observability, tools: inDiagnostics, short: "Lists the memory and disk alarms in the cluster",
-			run: func(c *call, _ []string) error {
-				name, list, err := c.node.alarms(false)
-				if err != nil {
-					return err
-				}
-				c.out.banner("Asking node %s to report any known resource alarms ...", name)
-				text := fmt.Sprintf("Node %s reported no alarms, local or clusterwide", name)
-				if len(list) > 0 {
-					text = strings.Join(texts(list), "\n")
-				}
-				return c.out.print(text, map[string]any{"result": "ok", "node": name, "alarms": list})
-			},
-		},
+	}
+}
+
+// checkCommands returns the checks of a node that has started. A failed check exits with code 69.
+func checkCommands() []*command {
+	return []*command{
+		alarmsCommand("check_alarms", healthChecks, "Checks that no node in the cluster has a memory or disk alarm", false),
+		alarmsCommand("check_local_alarms", healthChecks, "Checks that the node has no memory or disk alarm", true),
+		alarmsCommand("alarms", observability, "Lists the memory and disk alarms in the cluster", false),
 		{
 			use: "check_virtual_hosts", section: healthChecks, tools: inDiagnostics, short: "Checks that all virtual hosts are running (true on every Warren node that has started)",
 			run: func(c *call, _ []string) error {
@@ -162,30 +155,34 @@ func isCommand(name, short, banner string, is func(*control.Self) (bool, string)
 // texts returns the text of each item.
 func texts[T fmt.Stringer](list []T) []string { return xslices.Map(list, T.String) }
 
-func alarmsCheck(name, short, none string, local bool) *command {
+// alarmsCommand returns a command that reports alarms. Only a health check fails if there are any.
+func alarmsCommand(name string, in section, short string, local bool) *command {
+	which, none := "known", "no alarms, local or clusterwide"
+	if local {
+		which, none = "local", "no local alarms"
+	}
 	return &command{
-		use: name, section: healthChecks, tools: inDiagnostics, short: short,
+		use: name, section: in, tools: inDiagnostics, short: short,
 		run: func(c *call, _ []string) error {
 			node, list, err := c.node.alarms(local)
 			if err != nil {
 				return err
 			}
-			if local {
-				c.out.banner("Asking node %s to report any local resource alarms ...", node)
-			} else {
-				c.out.banner("Asking node %s to report any known resource alarms ...", node)
+			c.out.banner("Asking node %s to report any %s resource alarms ...", node, which)
+			text := cmp.Or(strings.Join(texts(list), "\n"), fmt.Sprintf("Node %s reported %s", node, none))
+			switch {
+			case in != healthChecks:
+				return c.out.print(text, map[string]any{"result": "ok", "node": node, "alarms": list})
+			case len(list) == 0:
+				return c.out.passed(text, nil)
 			}
-			if len(list) == 0 {
-				return c.out.passed(fmt.Sprintf("Node %s reported %s", node, none), nil)
-			}
-			text := strings.Join(texts(list), "\n")
 			return c.out.failed(text, map[string]any{"node": node, "alarms": list})
 		},
 	}
 }
 
 func quorumCritical(c *call, _ []string) error {
-	name, err := c.node.name()
+	name, err := c.announce("Checking if node %s is critical for quorum of any queues/streams ...")
 	if err != nil {
 		return err
 	}
@@ -193,7 +190,6 @@ func quorumCritical(c *call, _ []string) error {
 	if err != nil {
 		return err
 	}
-	c.out.banner("Checking if node %s is critical for quorum of any queues/streams ...", name)
 	if len(nodes) == 1 {
 		return c.out.passed(fmt.Sprintf("Node %s seems to be the only one in a single node cluster, the check does not apply", name), nil)
 	}
@@ -217,7 +213,7 @@ func deprecationCommands() []*command {
 			use: "check_if_any_deprecated_features_are_used", section: healthChecks, tools: inBoth,
 			short: "Checks that the cluster uses no features that RabbitMQ has deprecated or removed",
 			run: func(c *call, _ []string) error {
-				used, err := usedDeprecatedFeatures(c)
+				used, err := c.node.names("deprecated-features", "used")
 				if err != nil {
 					return err
 				}
@@ -232,7 +228,7 @@ func deprecationCommands() []*command {
 			use: "check_if_cluster_has_classic_queue_mirroring_policy", section: healthChecks, tools: inDiagnostics,
 			short: "Checks that no policy enables classic queue mirroring (Warren ignores the mirroring keys)",
 			run: func(c *call, _ []string) error {
-				used, err := usedDeprecatedFeatures(c)
+				used, err := c.node.names("deprecated-features", "used")
 				if err != nil {
 					return err
 				}
@@ -244,15 +240,4 @@ func deprecationCommands() []*command {
 			},
 		},
 	}
-}
-
-// usedDeprecatedFeatures returns the sorted names of the deprecated features in use.
-func usedDeprecatedFeatures(c *call) (names []string, err error) {
-	var used []struct{ Name string }
-	err = c.node.Get(c.ctx, control.Path("deprecated-features", "used"), &used)
-	for _, f := range used {
-		names = append(names, f.Name)
-	}
-	slices.Sort(names)
-	return names, err
 }

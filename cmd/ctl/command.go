@@ -89,7 +89,7 @@ func allCommands() []*command {
 		memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(),
 		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
-		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
+		startupCommands(), checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
 		migrateCommands(), doctorCommands(), findCommands(), explainRouteCommands(), streamingCommands(), streamCommands(), standbyCommands(),
 	)
 }

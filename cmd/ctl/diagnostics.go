@@ -94,18 +94,8 @@ func diagnosticCommands() []*command {
 					scope, where = []string{"all-vhosts"}, "all vhosts"
 				}
 				c.out.banner("Checking leader replicas of quorum queues matching '%s' in %s ...", args[0], where)
-				name, err := c.node.name()
-				if err != nil {
-					return err
-				}
-				ok, reason, err := c.node.healthy(slices.Concat([]string{"quorum-queues-without-elected-leaders"}, scope, []string{"pattern", args[0]})...)
-				if err != nil {
-					return err
-				}
-				if !ok {
-					return c.out.failed(reason, map[string]any{"node": name})
-				}
-				return c.out.passed(fmt.Sprintf("Node %s reported all quorum queue as having responsive leader replicas", name), nil)
+				return runHealthCheck(c, "Node %s reported all quorum queue as having responsive leader replicas",
+					slices.Concat([]string{"quorum-queues-without-elected-leaders"}, scope, []string{"pattern", args[0]}))
 			},
 		},
 		resetStatistics(),
@@ -133,20 +123,27 @@ func healthCheck(name string, of programs, short, banner, passed string, path ..
 	return &command{
 		use: name, section: healthChecks, tools: of, short: short,
 		run: func(c *call, _ []string) error {
-			node, err := c.announce(banner)
-			if err != nil {
+			if _, err := c.announce(banner); err != nil {
 				return err
 			}
-			ok, reason, err := c.node.healthy(path...)
-			if err != nil {
-				return err
-			}
-			if !ok {
-				return c.out.failed(reason, map[string]any{"node": node})
-			}
-			return c.out.passed(fmt.Sprintf(passed, node), nil)
+			return runHealthCheck(c, passed, path)
 		},
 	}
+}
+
+// runHealthCheck calls one of the HTTP API's health checks. The text passed has a verb for the node's name.
+func runHealthCheck(c *call, passed string, path []string) error {
+	node, err := c.node.name()
+	if err == nil {
+		_, err = c.node.Read(c.ctx, control.Path(append([]string{"health", "checks"}, path...)...))
+	}
+	if r := refusedWith(err, http.StatusServiceUnavailable); r != nil {
+		return c.out.failed(r.Reason, map[string]any{"node": node})
+	}
+	if err != nil {
+		return err
+	}
+	return c.out.passed(fmt.Sprintf(passed, node), nil)
 }
 
 func resetStatistics() *command {

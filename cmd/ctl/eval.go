@@ -46,11 +46,11 @@ func expression(pattern string) *regexp.Regexp {
 func evalExpression(c *call, text string) error {
 	switch {
 	case expression(`rabbit_nodes:reached_target_cluster_size \( \)`).MatchString(text):
-		ok, _, err := c.node.healthy("reached-target-cluster-size")
-		if err != nil {
+		_, err := c.node.Read(c.ctx, control.Path("health", "checks", "reached-target-cluster-size"))
+		if err != nil && refusedWith(err, http.StatusServiceUnavailable) == nil {
 			return err
 		}
-		return c.out.print(term(ok), ok)
+		return c.out.print(term(err == nil), err == nil)
 	case expression(`node \( \)`).MatchString(text):
 		name, err := c.node.name()
 		if err != nil {
