@@ -89,7 +89,7 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_if_node_is_quorum_critical", section: healthChecks, tools: inQueues, short: "Checks that every queue would keep its quorum if the node stopped",
+			use: "check_if_node_is_quorum_critical", section: healthChecks, tools: inQueues | inDiagnostics, short: "Checks that every queue would keep its quorum if the node stopped",
 			run: quorumCritical,
 		},
 		{
@@ -225,7 +225,7 @@ func deprecationCommands() []*command {
 			},
 		},
 		{
-			use: "check_if_cluster_has_classic_queue_mirroring_policy", section: healthChecks, tools: inDiagnostics,
+			use: "check_if_cluster_has_classic_queue_mirroring_policy", section: healthChecks, tools: inDiagnostics | inQueues,
 			short: "Checks that no policy enables classic queue mirroring (Warren ignores the mirroring keys)",
 			run: func(c *call, _ []string) error {
 				used, err := c.node.names("deprecated-features", "used")

@@ -44,7 +44,7 @@ func diagnosticCommands() []*command {
 	var unit string
 	var allVHosts bool
 	return []*command{
-		healthCheck("has_reached_target_cluster_size", inUpgrade, "Checks that the cluster has reached its target size, "+
+		healthCheck("has_reached_target_cluster_size", inBoth|inUpgrade, "Checks that the cluster has reached its target size, "+
 			"counting both running and stopped nodes", "Checking if the cluster has reached its target size on node %s ...",
 			"Target cluster size has been reached on node %s", "reached-target-cluster-size"),
 		healthCheck("check_if_metadata_store_is_initialized", inDiagnostics, "Checks that the node's metadata store is initialized",
@@ -171,7 +171,7 @@ func attemptCommands() []*command {
 	var bySource bool
 	return []*command{
 		{
-			use: "list_node_auth_attempt_stats [--by-source]", alias: "list_node_auth_attempts", section: observability, tools: inDiagnostics,
+			use: "list_node_auth_attempt_stats [--by-source]", alias: "list_node_auth_attempts", section: observability, tools: inBoth,
 			short: "Shows the number of login attempts on the node, by protocol",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&bySource, "by-source", false, "group by client address and username (requires the track_auth_attempt_source setting)")

@@ -25,8 +25,8 @@ const groupsShared = "Queues are replicated in queue groups, so the change appli
 // replicaCommands returns the commands of rabbitmq-queues and rabbitmq-streams. Streams replicate like other queues.
 func replicaCommands() []*command {
 	return []*command{
-		quorumStatus("quorum_status [--vhost <vhost>] <queue>", inQueues, "Shows the Raft state and log position of each replica of a queue"),
-		quorumStatus("stream_status [--vhost <vhost>] [--tracking] <stream>", inStreams, "Shows a stream's replicas and offsets"),
+		quorumStatus("quorum_status [--vhost <vhost>] <queue>", inQueues|inDiagnostics, "Shows the Raft state and log position of each replica of a queue"),
+		quorumStatus("stream_status [--vhost <vhost>] [--tracking] <stream>", inStreams|inQueues|inDiagnostics, "Shows a stream's replicas and offsets"),
 		changeReplica("add_member [--vhost <vhost>] <queue> <node> [--membership <promotable|voter>]", inQueues, http.MethodPost,
 			"replicas/add", "Adds a replica of a queue on a node", "Adding a replica for queue %s on node %s..."),
 		changeReplica("add_replica [--vhost <vhost>] <stream> <node>", inStreams, http.MethodPost, "replicas/add",
@@ -38,7 +38,7 @@ func replicaCommands() []*command {
 		transferLeadership(), moveQueueCommand(),
 		growCommand(), growToCountCommand(), shrinkCommand(), rebalanceCommand(),
 		{
-			use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", section: healthChecks, tools: inQueues,
+			use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", section: healthChecks, tools: inQueues | inDiagnostics,
 			short: "Checks that the node's new replicas have caught up and become voters",
 			run: func(c *call, _ []string) error {
 				s, err := c.node.Status(c.ctx)
@@ -74,7 +74,7 @@ func quorumStatus(use string, of programs, short string) *command {
 			if tracking {
 				return printTrackingStatus(c, args[0])
 			}
-			if of == inStreams {
+			if of&inStreams != 0 {
 				return printStreamStatus(c, args[0])
 			}
 			rows, err := replicaRows(c, args[0])
@@ -84,7 +84,7 @@ func quorumStatus(use string, of programs, short string) *command {
 			return c.out.rows(statusColumns(), rows)
 		},
 	}
-	if of == inStreams {
+	if of&inStreams != 0 {
 		cmd.long = "A replica's `offset` is empty while it lacks committed messages. The other offsets and `segments` are the writer's. " +
 			"Every format except the default also has the columns of `quorum_status`."
 		cmd.flags = func(f *pflag.FlagSet) {
