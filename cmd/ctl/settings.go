@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -86,29 +85,18 @@ func settingCommands() []*command {
 	}
 }
 
+// enableFlags enables one flag, or "all".
 func enableFlags(c *call, name string) error {
-	names := []string{name}
-	if name == "all" {
-		var err error
-		if names, err = c.node.names("feature-flags"); err != nil {
-			return err
-		}
+	_, err := c.node.Put(c.ctx, control.Path("feature-flags", name, "enable"), map[string]any{})
+	if !isNotFound(err) && refusedWith(err, http.StatusBadRequest) == nil {
+		return c.succeeded(err)
 	}
-	for _, name := range names {
-		_, err := c.node.Put(c.ctx, control.Path("feature-flags", name, "enable"), map[string]any{})
-		if r, ok := errors.AsType[*control.Refusal](err); ok && (r.Code == http.StatusNotFound || r.Code == http.StatusBadRequest) {
-			node, err := c.node.name()
-			if err != nil {
-				return err
-			}
-			return &failure{code: exitUsage, text: "This feature flag is not supported by node " + node,
-				precise: fmt.Sprintf("Feature flag '%s' is not supported by node %s", name, node)}
-		}
-		if err != nil {
-			return err
-		}
+	node, err := c.node.name()
+	if err != nil {
+		return err
 	}
-	return c.succeeded(nil)
+	return &failure{code: exitUsage, text: "This feature flag is not supported by node " + node,
+		precise: fmt.Sprintf("Feature flag '%s' is not supported by node %s", name, node)}
 }
 
 func setLogLevel(c *call, level string) error {
