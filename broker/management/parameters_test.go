@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
@@ -168,5 +169,26 @@ func TestExplainShowsTheSourceOfEachSetting(t *testing.T) {
 			`{"key":"overflow","value":"drop-head","source":"default"},` +
 			`{"key":"queue-type","value":"quorum","source":"argument"},{"key":"single-active-consumer","value":true,"source":"argument"}]}`},
 		{`GET /api/warren/queues/%2F/none/explain`, 404, objectNotFound},
+	})
+}
+
+func TestClearedClusterNameIsNotListed(t *testing.T) {
+	w := newWorld(t)
+	w.top.SetLevel(level.Sixth)
+	w.steps([]step{ // older nodes do not know the record of a cleared name
+		{`PUT /api/cluster-name {"name":"rabbits"}`, 204, ""},
+		{`DELETE /api/global-parameters/cluster_name`, 204, ""},
+		{`GET /api/global-parameters/cluster_name`, 200, `"value":"warren"`},
+	})
+	w.top.SetLevel(level.Seventh)
+	w.steps([]step{
+		{`DELETE /api/global-parameters/cluster_name`, 204, ""},
+		{`GET /api/global-parameters`, 200, `[{"name":"internal_cluster_id","value":"c1"}]`},
+		{`GET /api/global-parameters/cluster_name`, 404, "Not Found"},
+		{`DELETE /api/global-parameters/cluster_name`, 404, "Not Found"},
+		{`GET /api/cluster-name`, 200, `{"name":"warren"}`},
+		{`GET /api/definitions`, 200, `"global_parameters":[]`},
+		{`PUT /api/global-parameters/cluster_name {"value":"rabbits"}`, 201, ""},
+		{`GET /api/cluster-name`, 200, `{"name":"rabbits"}`},
 	})
 }

@@ -1,12 +1,12 @@
 package parameters
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/topology"
@@ -42,37 +42,34 @@ type GlobalJSON struct {
 	Value any    `json:"value"`
 }
 
-// globals returns the global parameters, which always include the cluster's name and ID.
+// globals returns the global parameters, sorted by name.
 func (s *Globals) globals(context.Context, api.Params) []GlobalJSON {
-	list := []GlobalJSON{}
+	names, list := []string{clusterName, clusterID}, []GlobalJSON{}
 	s.Defs.View(func(t *topology.Topology) {
 		for _, p := range t.ParametersIn("") {
-			list = append(list, GlobalJSON{p.Name, p.Value})
+			names = append(names, p.Name)
 		}
 	})
-	for name, value := range s.defaults() {
-		if !slices.ContainsFunc(list, func(g GlobalJSON) bool { return g.Name == name }) {
-			list = append(list, GlobalJSON{name, value})
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if g, ok := s.findGlobal(name); ok {
+			list = append(list, g)
 		}
 	}
-	slices.SortFunc(list, func(a, b GlobalJSON) int { return cmp.Compare(a.Name, b.Name) })
 	return list
 }
 
-// defaults returns the global parameters that exist even if they were never set.
-func (s *Globals) defaults() map[string]string {
-	return map[string]string{clusterName: s.DefaultName, clusterID: s.ClusterID()}
-}
+// IsCleared reports whether p only records that cluster_name was cleared. Without such a record, the configured name is listed.
+func IsCleared(p topology.Parameter) bool { return p.Name == clusterName && p.Value == nil }
 
+// findGlobal returns a global parameter. The cluster's name and ID exist even if they were never set.
 func (s *Globals) findGlobal(name string) (found GlobalJSON, ok bool) {
 	var p topology.Parameter
 	if s.Defs.View(func(t *topology.Topology) { p, ok = t.Parameter("", "", name) }); ok {
-		return GlobalJSON{name, p.Value}, true
+		return GlobalJSON{name, p.Value}, !IsCleared(p)
 	}
-	if value, ok := s.defaults()[name]; ok {
-		return GlobalJSON{name, value}, true
-	}
-	return found, false
+	value, ok := map[string]string{clusterName: s.DefaultName, clusterID: s.ClusterID()}[name]
+	return GlobalJSON{name, value}, ok
 }
 
 func (s *Globals) getGlobal(w http.ResponseWriter, _ *http.Request, p api.Params) error {
@@ -106,14 +103,19 @@ func (s *Globals) deleteGlobal(w http.ResponseWriter, r *http.Request, p api.Par
 	if _, ok := s.findGlobal(p["name"]); !ok {
 		return api.ErrMissing
 	}
-	_, err := s.Defs.Apply(r.Context(), topology.ClearParameter{Name: p["name"]})
+	var change topology.Command = topology.ClearParameter{Name: p["name"]}
+	s.Defs.View(func(t *topology.Topology) {
+		if p["name"] == clusterName && t.Level() >= level.Seventh { // see IsCleared; an older node would report an empty name
+			change = topology.SetParameter{Parameter: topology.Parameter{Name: clusterName}}
+		}
+	})
+	_, err := s.Defs.Apply(r.Context(), change)
 	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "component", "global", "name", p["name"])
 }
 
 // ClusterName returns the global parameter cluster_name, or else the configured name.
-func (s *Globals) ClusterName() string {
-	g, _ := s.findGlobal(clusterName)
-	name, _ := g.Value.(string)
+func (s *Globals) ClusterName() (name string) {
+	s.Defs.View(func(t *topology.Topology) { name = t.ClusterName(s.DefaultName) })
 	return name
 }
 

@@ -198,7 +198,7 @@ func (s *Export) ClusterDefinitions(ctx context.Context, inspect func(*topology.
 			vhosts = append(vhosts, defineVHost(t, t.VHost(name)))
 			d.add(t, name, name)
 		}
-		for _, x := range t.ParametersIn("") {
+		for _, x := range slices.DeleteFunc(t.ParametersIn(""), parameters.IsCleared) {
 			globals = append(globals, parameters.GlobalJSON{Name: x.Name, Value: x.Value})
 		}
 		d.VHosts, d.GlobalParameters = &vhosts, &globals
