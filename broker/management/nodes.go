@@ -117,7 +117,8 @@ type Node struct {
 	Connections    int        `json:"connections"`
 	Listeners      []Listener `json:"listeners"`
 
-	StandbyLagAlarm bool `json:"standby_lag_alarm,omitempty"` // max-lag blocks publishers
+	StandbyLagAlarm bool     `json:"standby_lag_alarm,omitempty"` // max-lag blocks publishers
+	PluginWarnings  []string `json:"plugin_warnings,omitempty"`   // where the list of rabbitmq-plugins differs from the code that runs
 
 	SocketsTotal   uint64    `json:"sockets_total"`
 	MemStrategy    string    `json:"mem_calculation_strategy"`

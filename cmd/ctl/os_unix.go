@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/cmd/config"
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/datadir"
 )
 
@@ -18,8 +19,9 @@ func configuredDataDir() string { return config.OfLocalServer(config.Machine()).
 func dataDirInUse(dir string) (bool, error) { return datadir.InUse(dir) }
 
 // configuredPlugins returns the plugins enabled by the local configuration files and environment variables.
-func configuredPlugins() []string {
-	return config.OfLocalServer(config.Machine()).Node.Protocols.Configured()
+func configuredPlugins() ([]string, []control.Setting) {
+	s := config.OfLocalServer(config.Machine())
+	return s.Node.Protocols.Configured(), s.Effective()
 }
 
 // terminalSize returns the size of f if it is a terminal.

@@ -10,11 +10,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const pluginHelp = "The plugins for STOMP, MQTT, WebSocket and the stream protocol start and stop their listeners at once, on this node only. " +
-	"The choice is kept in the data directory and overrides the configuration. All other plugins are built in and always active. " +
-	"Enabling a plugin that Warren lacks fails, unless clients do not depend on it, as with rabbitmq_top. Then it only prints a warning."
+	"The choice is kept in the data directory and overrides the configuration. All other plugins are built in, and stay active even if they are listed as disabled. " +
+	"Enabling a plugin that Warren lacks fails, unless clients do not depend on it, as with rabbitmq_top. Then it is listed as enabled, but no code runs for it."
 
 func pluginCommands() []*command {
 	var all bool
@@ -46,7 +47,7 @@ func pluginCommands() []*command {
 				}
 				c.out.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
 				if all {
-					args = withBuiltIn(plugins.Names())
+					args = append(management.PluginNames(), plugins.Names()...)
 				}
 				return enablePlugins(c, plugins.Change{Enable: args})
 			},
@@ -68,7 +69,6 @@ func pluginCommands() []*command {
 					return err
 				}
 				c.out.banner("Disabling plugins:\n%s", strings.Join(args, "\n"))
-				warnOfBuiltIn(c, args, all)
 				return changePlugins(c, plugins.Change{Disable: args, Replace: all}, false)
 			},
 		},
@@ -87,11 +87,6 @@ func pluginCommands() []*command {
 	}
 }
 
-// withBuiltIn adds the built-in plugins to names and returns the sorted result.
-func withBuiltIn(names []string) []string {
-	return slices.Sorted(slices.Values(append(management.PluginNames(), names...)))
-}
-
 func pluginOrPlugins(names []string) string {
 	if len(names) > 1 {
 		return "Plugins " + strings.Join(names, ", ") + " are"
@@ -108,73 +103,43 @@ func warnOfUnsupported(c *call, asked func(name string) bool) {
 	}
 }
 
-// warnOfBuiltIn warns that disabling a built-in plugin has no effect.
-func warnOfBuiltIn(c *call, disabled []string, all bool) {
-	if all {
-		c.out.warn("built-in plugins, such as rabbitmq_management, stay enabled")
-	}
-	for _, name := range disabled {
-		switch {
-		case name == "rabbitmq_management", name == "rabbitmq_prometheus":
-			c.out.warn("plugin " + name + " is built in and stays enabled; to close its port, disable its listener in the configuration")
-		case slices.Contains(management.PluginNames(), name):
-			c.out.warn("plugin " + name + " is built in and stays enabled")
-		}
+func warnOfPlugins(c *call, status plugins.Status) {
+	for _, text := range status.Warnings() {
+		c.out.warn(text)
 	}
 }
 
 func checkPlugins(c *call, names []string) error {
-	state, err := newPluginState(c, names)
+	state, status, err := readPlugins(c, names)
 	if err != nil {
 		return err
 	}
-	status, err := state.status()
-	if err != nil {
-		return err
-	}
+	warnOfPlugins(c, status)
 	active := state.active(status)
 	absent := plugins.Without(names, active)
 	if len(absent) == 0 {
 		return c.out.result("%s enabled", pluginOrPlugins(names))
 	}
 	warnOfUnsupported(c, func(name string) bool { return slices.Contains(absent, name) })
-	warnOfFailures(c, status, absent)
 	text := fmt.Sprintf("%s not enabled. Enabled plugins and dependencies: %s", pluginOrPlugins(absent), strings.Join(active, ", "))
 	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "message": text}}
 }
 
-// warnOfFailures checks the named plugins and warns about each enabled plugin that failed to start.
-func warnOfFailures(c *call, status plugins.Status, names []string) {
-	for _, name := range names {
-		if why := status.Failures[name]; why != "" {
-			c.out.warn("plugin " + name + " could not start: " + why)
-		}
-	}
-}
-
 func enablePlugins(c *call, change plugins.Change) error {
-	named := change.Enable
-	change.Enable = slices.DeleteFunc(plugins.WithExampleProtocols(named), management.IsHarmlessPlugin)
-	absent := plugins.Without(change.Enable, withBuiltIn(plugins.Names()))
-	if len(absent) > 0 {
+	if absent := plugins.Without(change.Enable, plugins.AllNames()); len(absent) > 0 {
 		warnOfUnsupported(c, func(name string) bool { return slices.Contains(absent, name) })
 		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
-	}
-	for _, p := range management.UnsupportedPlugins() {
-		if slices.Contains(named, p.Name) {
-			c.out.warn("plugin " + p.Name + " is not available: " + p.Description)
-		}
 	}
 	return changePlugins(c, change, true)
 }
 
 // changePlugins enables and disables plugins, and reports the result in the same words as rabbitmq-plugins.
 func changePlugins(c *call, change plugins.Change, listAll bool) error {
-	state, err := newPluginState(c, slices.Concat(change.Enable, change.Disable))
+	state, before, err := readPlugins(c, slices.Concat(change.Enable, change.Disable))
 	if err != nil {
 		return err
 	}
-	before, after, err := state.change(change)
+	after, err := state.change(before, change)
 	if err != nil {
 		return err
 	}
@@ -192,15 +157,15 @@ func changePlugins(c *call, change plugins.Change, listAll bool) error {
 	section("enabled", enabled)
 	section("disabled", disabled)
 	var outcome []string
-	if len(disabled) > 0 {
-		outcome = append(outcome, fmt.Sprintf("stopped %d plugins.", len(disabled)))
+	if n := xslices.Count(disabled, plugins.IsOptional); n > 0 {
+		outcome = append(outcome, fmt.Sprintf("stopped %d plugins.", n))
 	}
-	if len(enabled) > 0 {
-		outcome = append(outcome, fmt.Sprintf("started %d plugins.", len(enabled)))
+	if n := xslices.Count(enabled, plugins.IsOptional); n > 0 {
+		outcome = append(outcome, fmt.Sprintf("started %d plugins.", n))
 	}
 	mode := "online"
 	switch {
-	case len(outcome) == 0:
+	case slices.Equal(was, is):
 		lines = append(lines, "Plugin configuration unchanged.")
 	case state.running:
 		lines = append(append(lines, ""), outcome...)
@@ -220,21 +185,18 @@ type listedPlugin struct {
 	running bool
 }
 
-// describePlugins returns all plugins, sorted by name.
+// describePlugins returns all plugins, sorted by name. A skipped plugin is included only while it is enabled.
 func describePlugins(status plugins.Status) (list []listedPlugin) {
-	all := plugins.Optional()
-	for _, p := range management.Plugins() {
-		all = append(all, plugins.Plugin{Name: p.Name, Description: p.Description})
-	}
-	slices.SortFunc(all, func(a, b plugins.Plugin) int { return strings.Compare(a.Name, b.Name) })
-	enabled, running := withBuiltIn(status.Enabled()), withBuiltIn(status.Running)
-	for _, p := range all {
+	enabled, running := status.Listed(), append(management.PluginNames(), status.Running...)
+	for _, p := range plugins.All() {
 		line := listedPlugin{p, "not_enabled", slices.Contains(running, p.Name)}
 		switch {
 		case slices.Contains(status.Explicit, p.Name):
 			line.enabled = "enabled"
 		case slices.Contains(enabled, p.Name):
 			line.enabled = "implicit"
+		case management.IsHarmlessPlugin(p.Name):
+			continue
 		}
 		list = append(list, line)
 	}
@@ -273,11 +235,7 @@ func listPlugins() *command {
 				return badArgument("Bad argument: " + err.Error())
 			}
 			c.out.banner("Listing plugins with pattern \"%s\" ...", pattern)
-			state, err := newPluginState(c, nil)
-			if err != nil {
-				return err
-			}
-			status, err := state.status()
+			_, status, err := readPlugins(c, nil)
 			if err != nil {
 				return err
 			}
@@ -288,7 +246,7 @@ func listPlugins() *command {
 			if len(found) == 0 && !explicit {
 				warnOfUnsupported(c, matches.MatchString)
 			}
-			warnOfFailures(c, status, plugins.Names())
+			warnOfPlugins(c, status)
 			return showPlugins(c, found, verbose, minimal)
 		},
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // pluginState reads and changes a node's enabled plugins. For a stopped node, it accesses the data directory directly.
@@ -22,30 +23,31 @@ type pluginState struct {
 	// Built-in plugins are always active, so a command that names only built-in plugins can succeed without a node.
 	strict bool
 
-	running bool // the node answered
+	running  bool // the node answered
+	settings []control.Setting
 }
 
-func newPluginState(c *call, names []string) (*pluginState, error) {
-	s := &pluginState{call: c, node: &c.node, online: c.changed("online"), offline: c.changed("offline")}
+// readPlugins finds the node for a command that names the given plugins, and returns its current status.
+func readPlugins(c *call, names []string) (s *pluginState, status plugins.Status, err error) {
+	s = &pluginState{call: c, node: &c.node, online: c.changed("online"), offline: c.changed("offline")}
 	s.strict = slices.ContainsFunc(names, plugins.IsOptional)
 	if s.strict && s.online && s.offline {
-		return nil, badArgument("Bad argument: Cannot set both online and offline")
+		return nil, status, badArgument("Bad argument: Cannot set both online and offline")
 	}
-	var err error
 	if c.node.Client, err = c.find(); err != nil {
 		if s.strict {
-			return nil, err
+			return nil, status, err
 		}
 		c.node.Client = nil
+		return s, status, nil
 	}
-	return s, nil
+	status, err = s.status()
+	return s, status, err
 }
 
 // status returns the current state.
 func (s *pluginState) status() (status plugins.Status, err error) {
 	switch {
-	case s.node.Client == nil:
-		return status, nil
 	case !s.node.IsLocal():
 		if status, err = s.remoteStatus(); !s.strict {
 			err = nil
@@ -53,13 +55,23 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 		return status, err
 	case !s.offline:
 		err = s.node.Get(s.call.ctx, "/plugins", &status)
-		s.running = err == nil
+		if s.running = err == nil; s.running {
+			err = s.node.Get(s.call.ctx, "/settings", &s.settings)
+		}
 		if s.running || !s.mayUseFiles(err) {
-			return status, err
+			return s.withNamed(status), err
 		}
 	}
+	status.Explicit, s.settings = configuredPlugins()
 	choices, err := plugins.Load(s.node.Place())
-	return plugins.Status{Explicit: choices.Explicit(configuredPlugins())}, s.unlessHarmless(err)
+	return s.withNamed(plugins.Status{Explicit: choices.Explicit(status.Explicit), Disabled: choices.Disabled}), s.unlessHarmless(err)
+}
+
+// withNamed adds the plugins in the setting enabled_plugins. The node itself reports only the optional ones.
+func (s *pluginState) withNamed(status plugins.Status) plugins.Status {
+	named := xslices.Find(s.settings, func(x control.Setting) bool { return x.Key == "enabled_plugins" })
+	status.Explicit = plugins.Choices{Enabled: status.Explicit, Disabled: status.Disabled}.Explicit(plugins.Parse(named.Value))
+	return status
 }
 
 // mayUseFiles reports whether the command may fall back to the data directory after a request failed with err. The fallback is allowed if
@@ -82,33 +94,35 @@ func (s *pluginState) remoteStatus() (status plugins.Status, err error) {
 	return plugins.Status{Explicit: active, Running: active}, err
 }
 
-// change applies a plugin change and returns the old and the new status.
-func (s *pluginState) change(change plugins.Change) (before, after plugins.Status, err error) {
-	if before, err = s.status(); err != nil {
-		return before, before, err
-	}
-	after.Explicit = plugins.Choices{Enabled: before.Explicit}.Apply(change).Enabled
+// change applies a plugin change and returns the new status.
+func (s *pluginState) change(before plugins.Status, change plugins.Change) (after plugins.Status, err error) {
+	wanted := plugins.Choices{Enabled: before.Explicit, Disabled: before.Disabled}.Apply(change)
+	after = plugins.Status{Explicit: wanted.Enabled, Disabled: wanted.Disabled}
+	warnOfPlugins(s.call, after)
 	affectsProtocols := !slices.Equal(before.Enabled(), after.Enabled())
 	s.strict = s.strict || affectsProtocols
 	switch {
 	case s.node.Client == nil, !s.node.IsLocal() && !affectsProtocols:
-		return before, before, nil
+		return before, nil
 	case !s.node.IsLocal():
-		return before, before, &failure{code: exitUsage,
+		return before, &failure{code: exitUsage,
 			text: "Plugins cannot be enabled or disabled over the HTTP API. Run this command on the node's machine, without --url or WARREN_URL."}
 	case s.call.dryRun:
 		fmt.Fprintln(s.call.out.stderr, "Dry run: would change the plugins of the node at", s.node.Place())
 		fmt.Fprintln(s.call.out.stderr, "Dry run: not checked: whether the node can store and apply the change")
-		return before, before, nil
+		return before, nil
 	case s.running:
 		err = s.node.Post(s.call.ctx, "/plugins", change, &after)
-		return before, after, err
+		return s.withNamed(after), err
 	}
-	if err := s.unlessHarmless(s.save(change)); err != nil {
-		return before, before, fmt.Errorf("cannot record the plugins in the data directory: %w; "+
+	if err := s.save(change); s.unlessHarmless(err) != nil {
+		return before, fmt.Errorf("cannot record the plugins in the data directory: %w; "+
 			"run this command as the node's user, or select the directory with --data", err)
+	} else if err != nil {
+		s.call.out.banner("The change was not recorded: %v", err)
+		after = before
 	}
-	return before, after, nil
+	return after, nil
 }
 
 func (s *pluginState) save(change plugins.Change) error {
@@ -132,10 +146,10 @@ func (s *pluginState) unlessHarmless(err error) error {
 	return err
 }
 
-// active returns the running plugins. For a stopped node, it returns the plugins that would run after a start.
+// active returns the plugins that are listed as enabled. For a running node, it leaves out the optional plugins that do not run.
 func (s *pluginState) active(status plugins.Status) []string {
 	if s.running {
-		return withBuiltIn(status.Running)
+		return plugins.Without(status.Listed(), plugins.Without(plugins.Names(), status.Running))
 	}
-	return withBuiltIn(status.Enabled())
+	return status.Listed()
 }

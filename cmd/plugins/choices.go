@@ -11,6 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
@@ -21,13 +22,11 @@ const (
 	disabledFile = "disabled_plugins"
 )
 
-// Choices are the plugins that an operator has enabled or disabled with rabbitmq-plugins.
+// Choices are the plugins that an operator has enabled or disabled with rabbitmq-plugins. They include built-in and skipped plugins,
+// because tools such as Ansible repeat a command until the list agrees with it.
 type Choices struct {
-	// Enabled lists the plugins that the operator has enabled. It can include built-in plugins, which are always active anyway, because
-	// tools such as Ansible expect a plugin to be listed after they enable it.
-	Enabled []string
-	// Disabled holds optional plugins that stay off even if the configuration turns them on.
-	Disabled []string
+	Enabled  []string
+	Disabled []string // these stay off even if the configuration turns them on
 }
 
 // Change is one rabbitmq-plugins command.
@@ -40,6 +39,7 @@ type Change struct {
 // Status describes the plugins of a node.
 type Status struct {
 	Explicit []string          `json:"explicit"` // plugins enabled by name or by a listener setting
+	Disabled []string          `json:"disabled"` // see Choices
 	Running  []string          `json:"running"`  // optional plugins only
 	Failures map[string]string `json:"failures"` // error for each enabled plugin that is not running
 }
@@ -47,15 +47,36 @@ type Status struct {
 // Enabled returns the optional plugins that are enabled explicitly or as dependencies.
 func (s Status) Enabled() []string { return WithDependencies(s.Explicit) }
 
+// Listed returns the plugins that rabbitmq-plugins lists as enabled. A built-in plugin is listed until an operator disables it.
+func (s Status) Listed() []string {
+	return union(withNeeds(s.Explicit), Without(management.PluginNames(), s.Disabled))
+}
+
+// Warnings says where Listed differs from the code that runs.
+func (s Status) Warnings() (list []string) {
+	for _, p := range All() {
+		if why := s.Failures[p.Name]; why != "" {
+			list = append(list, "plugin "+p.Name+" could not start: "+why)
+		} else if slices.Contains(s.Explicit, p.Name) && management.IsHarmlessPlugin(p.Name) {
+			list = append(list, "plugin "+p.Name+" is not available: "+p.Description+"; it is listed as enabled, but no code runs for it")
+		}
+	}
+	if off := Without(management.PluginNames(), s.Listed()); len(off) > 0 {
+		list = append(list, "built-in plugins stay active, although they are listed as disabled: "+strings.Join(off, ", ")+
+			"; to close the management or Prometheus port, disable its listener in the configuration")
+	}
+	return list
+}
+
 // Apply returns the choices after a change. Disabling a plugin also disables the plugins that need it.
 func (c Choices) Apply(change Change) Choices {
 	if change.Replace {
-		c = Choices{Disabled: Names()}
+		c = Choices{Disabled: AllNames()}
 	}
 	off := WithDependents(change.Disable)
 	return Choices{
 		Enabled:  union(Without(c.Enabled, off), change.Enable),
-		Disabled: Without(union(c.Disabled, among(off, Names())), change.Enable),
+		Disabled: Without(union(c.Disabled, among(off, AllNames())), change.Enable),
 	}
 }
 
@@ -64,10 +85,10 @@ func (c Choices) Explicit(configured []string) []string {
 	return union(c.Enabled, Without(configured, c.Disabled))
 }
 
-// Pruned returns c without the Disabled entries for plugins that the configuration does not enable. Such an entry has no effect now, but
-// would keep the plugin off if the operator later enabled it in the configuration.
+// Pruned returns c without the Disabled entries for optional plugins that the configuration does not enable. Such an entry has no effect
+// now, but would keep the plugin off if the operator later enabled it in the configuration.
 func (c Choices) Pruned(configured []string) Choices {
-	c.Disabled = among(c.Disabled, configured)
+	c.Disabled = Without(c.Disabled, Without(Names(), configured))
 	return c
 }
 

@@ -8,7 +8,9 @@ package plugins
 import (
 	"regexp"
 	"slices"
+	"strings"
 
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/internal/xslices"
 )
 
@@ -45,22 +47,52 @@ func Optional() []Plugin {
 }
 
 // Names returns the names of the optional plugins.
-func Names() []string {
-	return xslices.Map(Optional(), func(p Plugin) string { return p.Name })
-}
+func Names() []string { return xslices.Map(Optional(), func(p Plugin) string { return p.Name }) }
+
+// AllNames returns the names of All.
+func AllNames() []string { return xslices.Map(All(), func(p Plugin) string { return p.Name }) }
 
 // IsOptional reports whether name is an optional plugin.
 func IsOptional(name string) bool { return slices.Contains(Names(), name) }
 
-// WithDependencies returns the named optional plugins and their dependencies.
-func WithDependencies(names []string) (all []string) {
-	for _, p := range Optional() {
+// All returns the plugins that can be enabled, sorted by name. Besides the optional ones, these are the built-in plugins, which always run,
+// and the skipped plugins, which never run. Enabling or disabling those two kinds changes only how they are listed.
+func All() []Plugin {
+	all := Optional()
+	skipped := xslices.Filter(management.UnsupportedPlugins(), func(p management.Plugin) bool { return management.IsHarmlessPlugin(p.Name) })
+	for _, p := range append(management.Plugins(), skipped...) {
+		all = append(all, Plugin{p.Name, p.Description, needs(p.Name)})
+	}
+	return slices.SortedFunc(slices.Values(all), func(a, b Plugin) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// needs returns the main dependencies that a built-in or skipped plugin has in RabbitMQ.
+func needs(name string) []string {
+	switch base, suffix, _ := strings.CutLast(name, "_"); {
+	case name == "rabbitmq_management", name == "rabbitmq_prometheus":
+		return []string{"rabbitmq_management_agent", "rabbitmq_web_dispatch"}
+	case name == "rabbitmq_federation":
+		return []string{"rabbitmq_exchange_federation", "rabbitmq_federation_common", "rabbitmq_queue_federation"}
+	case suffix == "management", suffix == "prometheus": // such as rabbitmq_shovel_management
+		return union([]string{base, "rabbitmq_" + suffix}, needs(base), needs("rabbitmq_"+suffix))
+	case suffix == "examples": // such as rabbitmq_web_mqtt_examples
+		return []string{strings.Replace(base, "_web", "", 1), base}
+	}
+	return nil
+}
+
+// withNeeds returns the named plugins and their dependencies.
+func withNeeds(names []string) (all []string) {
+	for _, p := range All() {
 		if slices.Contains(names, p.Name) {
-			all = append(append(all, p.Name), p.Needs...)
+			all = union(all, []string{p.Name}, p.Needs)
 		}
 	}
-	return union(all)
+	return all
 }
+
+// WithDependencies returns the optional plugins among the named plugins and their dependencies.
+func WithDependencies(names []string) (all []string) { return union(among(withNeeds(names), Names())) }
 
 // WithExampleProtocols adds the protocol of each example plugin to names. Warren has no example pages, but in RabbitMQ, enabling
 // rabbitmq_web_stomp_examples also enables rabbitmq_web_stomp.
@@ -77,7 +109,7 @@ func WithExampleProtocols(names []string) []string {
 // WithDependents returns the named plugins and all plugins that depend on them.
 func WithDependents(names []string) []string {
 	all := slices.Clone(names)
-	for _, p := range Optional() {
+	for _, p := range All() {
 		if slices.ContainsFunc(p.Needs, func(needed string) bool { return slices.Contains(names, needed) }) {
 			all = append(all, p.Name)
 		}

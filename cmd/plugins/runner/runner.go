@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/internal/certs"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Config describes a node's optional protocols.
@@ -62,6 +63,7 @@ type Runner struct {
 // state holds the running plugins and their ports.
 type state struct {
 	explicit []string
+	disabled []string
 	plugins  map[string]*scope
 	ports    map[*Port]*openPort
 	failures map[string]error
@@ -113,7 +115,7 @@ func (r *Runner) Start() error {
 	}
 	r.choices = choices
 	r.commit(next, true)
-	for _, name := range choices.Disabled {
+	for _, name := range xslices.Filter(choices.Disabled, plugins.IsOptional) {
 		r.cfg.Logger.Warn("plugin is configured but was disabled with rabbitmq-plugins; to turn it on, run rabbitmq-plugins enable "+name,
 			"plugin", name, "configured_by", r.cfg.Configured[name])
 	}
@@ -172,7 +174,7 @@ func (r *Runner) Change(change plugins.Change) (plugins.Status, error) {
 func (r *Runner) Status() plugins.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := plugins.Status{Explicit: r.state.explicit, Running: slices.Sorted(maps.Keys(r.state.plugins)), Failures: make(map[string]string)}
+	s := plugins.Status{Explicit: r.state.explicit, Disabled: r.state.disabled, Running: slices.Sorted(maps.Keys(r.state.plugins)), Failures: make(map[string]string)}
 	for name, err := range r.state.failures {
 		s.Failures[name] = err.Error()
 	}
@@ -184,7 +186,7 @@ func (r *Runner) configured() []string { return slices.Collect(maps.Keys(r.cfg.C
 // prepare opens the ports for the given choices and returns the new state. It does not modify the current state. It fails if a required
 // plugin or one of its dependencies cannot start.
 func (r *Runner) prepare(choices plugins.Choices, required []string) (state, error) {
-	next := state{choices.Explicit(r.configured()), make(map[string]*scope), make(map[*Port]*openPort), make(map[string]error)}
+	next := state{choices.Explicit(r.configured()), choices.Disabled, make(map[string]*scope), make(map[*Port]*openPort), make(map[string]error)}
 	enabled := plugins.WithDependencies(next.explicit)
 	for _, p := range plugins.Optional() {
 		if !slices.Contains(enabled, p.Name) {
@@ -270,6 +272,9 @@ func (r *Runner) commit(next state, serving bool) {
 	}
 	if !serving {
 		return
+	}
+	for _, text := range (plugins.Status{Explicit: next.explicit, Disabled: next.disabled}).Warnings() {
+		r.cfg.Logger.Warn("plugin choice has no effect", "reason", text)
 	}
 	if r.cfg.Changed != nil {
 		defer r.cfg.Changed(slices.Sorted(maps.Keys(next.plugins)))

@@ -47,7 +47,7 @@ func (p *Process) Node() (management.Node, []uint64) {
 		MemoryBudget: management.DescribeMemoryBudget(p.Budget), RatesMode: "basic", Version: p.Version, DataDir: p.DataDir, DBDir: p.DataDir,
 		Connections: clients, Listeners: p.Endpoints.Listeners(), Contexts: p.Endpoints.Contexts(), BeingDrained: p.Ineligible.Is(nodestate.Maintenance),
 		EnabledPlugins: p.Endpoints.Plugins.Status().Running, OS: runtime.GOOS, MemStrategy: "rss", ConfigFiles: p.ConfigFiles, LogFiles: p.logPlaces(),
-		StandbyLagAlarm: p.LagAlarm() != "",
+		StandbyLagAlarm: p.LagAlarm() != "", PluginWarnings: p.Endpoints.Plugins.Status().Warnings(),
 	}, row
 }
 
