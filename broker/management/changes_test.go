@@ -35,6 +35,7 @@ var exampleBodies = map[string]string{
 	"POST /api/users/bulk-delete":                                 `{"users":["v"]}`,
 	"POST /api/login":                                             "username=u&password=p",
 	"POST /api/warren/authenticate":                               `{"username":"u","password":"p"}`,
+	"POST /api/warren/warnings":                                   `{"command":"c","text":"t"}`,
 	"POST /api/warren/restore/":                                   `{"backup":"1","level":3,"queues":[{"vhost":"/","name":"led"}]}`,
 	"POST /api/warren/restore/begin-copy":                         `{"backup":"1","queues":[{"vhost":"/","name":"s"}]}`,
 	"POST /api/warren/restore/finish-copy":                        `{"queues":[{"vhost":"/","name":"s"}]}`,
@@ -82,7 +83,7 @@ var exampleBodies = map[string]string{
 var silent = []string{
 	"POST /api/policies/{vhost}/{name}/preview", "POST /api/policies/{vhost}/{name}/delete-preview",
 	"POST /api/operator-policies/{vhost}/{name}/preview", "POST /api/operator-policies/{vhost}/{name}/delete-preview",
-	"POST /api/login", "DELETE /api/login", "POST /api/warren/authenticate", "POST /api/warren/restore/check",
+	"POST /api/login", "DELETE /api/login", "POST /api/warren/authenticate", "POST /api/warren/restore/check", "POST /api/warren/warnings",
 	"POST /api/exchanges/{vhost}//publish", "POST /api/exchanges/{vhost}/{exchange}/publish", "POST /api/queues/{vhost}/{queue}/get",
 	"POST /api/queues/{vhost}/{queue}/actions", "POST /api/vhosts/{vhost}/start/{node}", "PUT /api/feature-flags/{name}/enable",
 }

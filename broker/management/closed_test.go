@@ -23,7 +23,7 @@ var servedWhileClosed = regexp.MustCompile(`^/api/(` + strings.Join([]string{
 	`connections/({name}|username/{user})`, `stream/connections/{vhost}/{name}`,
 	`warren/nodes/{node}(/(maintenance|removal|replaced|suspension|gc|collection|log/level|log/rotation|limits/memory|limits/disk))?`,
 	`warren/groups/{group}/leader`, `warren/recovery/{group}`, `warren/replicas/grow`, `warren/rebalance`, `rebalance/queues`,
-	`warren/object-store/claim`, `warren/streams/{vhost}/{queue}/unavailable/give-up`,
+	`warren/object-store/claim`, `warren/warnings`, `warren/streams/{vhost}/{queue}/unavailable/give-up`,
 	`queues/quorum/({vhost}/{queue}/(leader|replicas/add|replicas/delete)|replicas/on/{node}/(grow|shrink))`,
 }, "|") + `)$`)
 

@@ -27,6 +27,7 @@ type nodeFacts struct {
 	Outcomes   *nodeOutcomes    // nil from a node of release 0.3.0
 	Holders    []*doctor.Holder `json:",omitempty"`
 	Unchecked  int              `json:",omitempty"` // queues with a symptom that the node's limits left out; 0 from a node of release 0.4.0
+	Warnings   []string         `json:",omitempty"` // of the command-line tools
 }
 
 type queueFacts struct {
@@ -47,7 +48,7 @@ func (s *stuckAPI) localFacts(ctx context.Context, req *nodequery.Request) nodeF
 	all := scanBacklogs(ctx, s.observer)
 	groupIDs := all.idsByGroup()
 	ids, looping, unchecked := s.suspects(ctx, req, second, all, groupIDs)
-	f.Unchecked = unchecked
+	f.Unchecked, f.Warnings = unchecked, s.audit.ToolWarnings()
 	queues := s.observer.Queues(ctx, ids, &stats.Ranges{stats.Lengths: perSecond, stats.Rates: perSecond})
 	facts, unconsumed := make([]doctor.Queue, len(queues)), make(map[queue.ID]unconsumedQueue)
 	for i := range queues {

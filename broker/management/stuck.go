@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/internal/clientlist"
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
 	"github.com/warrenmq/warren/broker/management/internal/moves"
@@ -27,6 +28,7 @@ import (
 // stuckAPI serves the doctor's report, and lists the queues and clients that are stalling message flow.
 type stuckAPI struct {
 	defs        api.Catalog
+	audit       *auditlog.Log
 	peers       nodequery.Client
 	nodes       Nodes
 	observer    Observer
@@ -156,7 +158,16 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, p api.Params) e
 	report := doctor.Diagnose(facts)
 	sum.Silenced, sum.Notes = report.Silenced, append(report.Notes, moves.Notes(s.defs, request.VHosts)...)
 	sum.Verdict, sum.Summary, sum.Findings, sum.Unknown = report.Verdict, report.Summary, report.Findings, report.Unknown
+	note := func(node string, warnings []string) {
+		if caller.CanMonitor() { // a warning can name an object in any virtual host
+			sum.Notes = append(sum.Notes, xslices.Map(warnings, func(text string) string { return "Node " + node + ": " + text })...)
+		}
+	}
+	for i := range reports.nodes {
+		note(reports.nodes[i].Name, reports.nodes[i].PluginWarnings)
+	}
 	for i := range reports.facts {
+		note(reports.facts[i].Node, reports.facts[i].Warnings)
 		sum.UncheckedQueues += reports.facts[i].Unchecked
 	}
 	if n := sum.UncheckedQueues; n > 0 {

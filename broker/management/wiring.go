@@ -173,7 +173,7 @@ func (s *Server) wireCluster(defs api.Catalog, peers nodequery.Client) {
 	}
 	s.rebalancer.queues, _ = cfg.Balancer.(QueueBalancer)
 	s.rebalancer.spreader, _ = cfg.Balancer.(moveplan.Spreader)
-	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
+	s.stuck = &stuckAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
 	s.stuck.outcomes = outcomeSource{defs: defs, peers: peers, observer: cfg.Observer, stats: cfg.Core.Stats, lags: cfg.Streams.Lags, links: s.links.Statuses}
 }
 

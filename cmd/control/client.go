@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/internal/dryrun"
 	"github.com/warrenmq/warren/internal/errcode"
@@ -166,6 +167,14 @@ func (c *Client) Request(ctx context.Context, method, path string, v, into any) 
 		return fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
 	return nil
+}
+
+// ReportWarnings passes the warnings of a successful command to the node's log and to doctor. It reports whether the node has them.
+// RabbitMQ's tools leave standard error empty on success, and callers such as Salt take any text there for a failure.
+func (c *Client) ReportWarnings(ctx context.Context, command, text string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	return text == "" || (c != nil && c.Post(ctx, Path("warren", "warnings"), map[string]string{"command": command, "text": text}, nil) == nil)
 }
 
 // Upload posts JSON text and returns the node's report, which may be empty.

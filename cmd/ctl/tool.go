@@ -33,7 +33,7 @@ type Tool struct {
 // Run carries out one command and returns the process's exit code.
 func (t *Tool) Run(ctx context.Context, args []string) int {
 	if t.Program == rabbitmqadmin.Name {
-		admin := rabbitmqadmin.Tool{Version: management.RabbitMQVersion, In: t.In, Out: t.Out, Err: t.Err, Escape: printable}
+		admin := rabbitmqadmin.Tool{Version: management.RabbitMQVersion, In: t.In, Out: t.Out, Err: t.Err, Escape: printable, Terminal: isTerminal(t.Err)}
 		return admin.Run(ctx, args)
 	}
 	t.rawArgs, t.typedArgs = hidePasswords(args), args
@@ -120,7 +120,7 @@ func (t *Tool) cobra(c *command) *cobra.Command {
 	return cmd
 }
 
-func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
+func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) (err error) {
 	if !cmd.Flags().Changed("timeout") && c.defaultTimeout > 0 {
 		t.timeout = float64(c.defaultTimeout)
 	}
@@ -128,7 +128,17 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 	defer cancel()
 	run := t.newCall(ctx, c, cmd.Flags().Changed)
 	run.untimed = cmd.Context()
-	err := cmp.Or(run.checkCommandLine(cmd.Flags(), args), c.checkUTF8(cmd.LocalNonPersistentFlags(), args))
+	if t.holdsWarnings(c) {
+		held := new(strings.Builder)
+		run.out.stderr = held
+		defer func() {
+			recorded := c.section == pluginSection && (run.node.Client == nil || run.node.IsLocal()) // the node reports on its own plugin lists
+			if err != nil || !(recorded || run.node.ReportWarnings(cmd.Context(), t.Program+" "+c.name(), held.String())) {
+				fmt.Fprint(t.Err, held)
+			}
+		}()
+	}
+	err = cmp.Or(run.checkCommandLine(cmd.Flags(), args), c.checkUTF8(cmd.LocalNonPersistentFlags(), args))
 	if err == nil && !c.offline {
 		if run.node.Client, err = t.find(); err != nil {
 			return err
@@ -154,6 +164,13 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 		return t.misused(cmd, string(bad))
 	}
 	return err
+}
+
+// holdsWarnings reports whether a command must leave standard error empty on success, as in RabbitMQ. The exceptions are the commands
+// that RabbitMQ lacks and that show prompts or progress.
+func (t *Tool) holdsWarnings(c *command) bool {
+	own := []string{"backup", "restore", "restore_streams", "move_queue", "recover_queues", "give_up_stream_messages"}
+	return programOf(t.Program) != 0 && !t.dryRun && !isTerminal(t.Err) && c.section != standbySection && !slices.Contains(own, c.name())
 }
 
 // misused returns a usage error, which ends with the usage line and the valid columns.

@@ -87,6 +87,7 @@ var requests = map[string][]request{
 	"PUT /api/warren/nodes/{node}/limits/memory":                {{body: `{"value":"0.6"}`}},
 	"PUT /api/warren/nodes/{node}/limits/disk":                  {{body: `{"value":"1MB"}`}},
 	"POST /api/warren/authenticate":                             {{body: `{"username":"guest","password":"guest"}`}},
+	"POST /api/warren/warnings":                                 {{body: `{"command":"c","text":"t"}`}},
 	"GET /api/warren/events":                                    {{path: "/api/warren/events?watch=/api/whoami"}},
 
 	"POST /api/warren/queues/{vhost}/{queue}/messages/delete":        {{body: `{"filter":{}}`, before: "POST /api/exchanges/v/amq.default/publish " + messageFor("q")}},

@@ -85,6 +85,7 @@ var recipes = []recipe{
 	{match: `^POST /api/warren/rebalance`, body: `{` + allQueues + `}`},
 	{match: `^PUT /api/cluster-name`, body: `{"name":"site"}`},
 	{match: `/authenticate$`, body: `{"username":"probe","password":"secret"}`},
+	{match: `/warnings$`, body: `{"command":"c","text":"t"}`},
 	{match: `/api/login`, body: "username=probe&password=secret"},
 	{match: `/events$`, query: "watch=/api/whoami"},
 	{match: `/feature-flags/`, names: "name=quorum_queue"},

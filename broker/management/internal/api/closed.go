@@ -13,7 +13,7 @@ var (
 	administration = []string{
 		"/api/standby", "/api/login", "/api/warren/authenticate", "/api/auth/attempts", "/api/reset", "/api/connections",
 		"/api/stream/connections", "/api/warren/nodes", "/api/warren/groups", "/api/warren/recovery", "/api/warren/replicas",
-		"/api/warren/rebalance", "/api/rebalance", "/api/queues/quorum", "/api/warren/object-store",
+		"/api/warren/rebalance", "/api/rebalance", "/api/queues/quorum", "/api/warren/object-store", "/api/warren/warnings",
 		"/api/warren/streams/{vhost}/{queue}/unavailable", // a fail-back cannot finish before unreadable messages are given up
 	}
 	// accounts has the patterns that change only the user in their path.

@@ -115,7 +115,7 @@ func changesDefinitions(method, pattern string) bool {
 	}
 	return method != get &&
 		!slices.ContainsFunc([]string{
-			"/api/warren/nodes/{node}/", "/api/warren/queues/", "/api/warren/exchanges/", "/api/warren/authenticate",
+			"/api/warren/nodes/{node}/", "/api/warren/queues/", "/api/warren/exchanges/", "/api/warren/authenticate", "/api/warren/warnings",
 			"/api/connections/", "/api/stream/connections/", "/api/warren/streams/", "/api/reset", "/api/auth/", "/api/login",
 			"/api/standby/link/", // the link passes its own barriers
 		}, begins) &&

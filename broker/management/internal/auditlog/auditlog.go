@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,12 +30,14 @@ type Log struct {
 
 	changes   recentEvents // changes by operators
 	byClients recentEvents
+	warnings  recentEvents // of the command-line tools; What is the text
 }
 
 // Routes returns the route table.
 func (s *Log) Routes() []api.Route {
 	return []api.Route{
 		{Match: "GET /api/warren/audit", Tag: api.Administrator, Cost: api.Total, Handler: s.listAudit, Query: api.Listing + "text", Response: []AuditLine{}},
+		{Match: "POST /api/warren/warnings", Tag: api.Administrator, DryRun: api.AccessOnly, Handler: s.postWarnings, Body: "command:string! text:string!"},
 	}
 }
 
@@ -122,6 +125,34 @@ func (s *Log) WarnCaller(w http.ResponseWriter, object string, warnings []string
 		s.Logger.Warn("setting accepted with a warning", "object", object, "reason", reason)
 		api.AddWarning(w, object+": "+reason)
 	}
+}
+
+// postWarnings logs the lines that a tool has kept off its standard error.
+func (s *Log) postWarnings(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	f, err := api.Body(r, "command", "text")
+	if err != nil {
+		return err
+	}
+	given, err := f.Strings("command", "text")
+	if err != nil {
+		return api.BadRequest(err.Error())
+	}
+	for line := range strings.Lines(given[1]) {
+		command, text := spec.Truncate(given[0]), fmt.Sprintf("%.*s", maxValueBytes, strings.TrimSpace(line))
+		s.Logger.Warn("command succeeded with a warning", "who", api.CallerOf(r.Context()).Name(), "command", command, "reason", text)
+		s.warnings.add(AuditLine{At: time.Now().UnixMilli(), What: command + ": " + text})
+	}
+	return api.Done(w, false)
+}
+
+// ToolWarnings returns the latest 20 distinct warnings of the last 24 hours.
+func (s *Log) ToolWarnings() (list []string) {
+	for _, e := range slices.Backward(slices.Collect(s.warnings.events())) {
+		if text := e.decode().What; len(list) < 20 && time.Since(time.UnixMilli(e.at)) < 24*time.Hour && !slices.Contains(list, text) {
+			list = append(list, text)
+		}
+	}
+	return list
 }
 
 // RecordClient records a change by a messaging client.

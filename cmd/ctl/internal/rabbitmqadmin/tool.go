@@ -27,7 +27,11 @@ type Tool struct {
 	In       io.Reader
 	Out, Err io.Writer
 	// Escape makes text safe to show on a terminal. It applies to all errors, and to the output unless that goes to a file or a pipe.
-	Escape func(string) string
+	Escape   func(string) string
+	Terminal bool // Err is a terminal, so it gets the warnings of a successful command too
+
+	node *control.Client
+	held string // the warnings so far
 }
 
 // usageError is a mistake in the command line or the configuration file.
@@ -50,7 +54,12 @@ type notFoundError string
 func (e notFoundError) Error() string { return "Not found: " + string(e) }
 
 // Run carries out one command and returns the process's exit code. In version 1, that is 1 for every failure.
-func (t *Tool) Run(ctx context.Context, args []string) int {
+func (t *Tool) Run(ctx context.Context, args []string) (code int) {
+	defer func() {
+		if code != 0 || t.Terminal || !t.node.ReportWarnings(ctx, Name, t.held) {
+			fmt.Fprint(t.Err, t.held)
+		}
+	}()
 	if words, ok := needsVersion2(args); ok {
 		return t.runVersion2(ctx, words, args)
 	}
@@ -107,7 +116,7 @@ func (t *Tool) print(text string) error {
 	return err
 }
 
-func (t *Tool) warn(text string) { fmt.Fprintln(t.Err, "WARNING:", t.Escape(text)) }
+func (t *Tool) warn(text string) { t.held += "WARNING: " + t.Escape(text) + "\n" }
 
 // call is one command with its options and its node.
 type call struct {
@@ -115,7 +124,6 @@ type call struct {
 	*options
 	command *command
 	args    []string // the arguments after the verb and the kind of object
-	node    *control.Client
 
 	version2 *invocation // nil in version 1
 }
