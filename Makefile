@@ -40,7 +40,7 @@ export GOFLAGS := $(USER_GOFLAGS) -tags=$(TAGS) -trimpath -gcflags=all=-dwarf=fa
 endif
 release: export GOFLAGS := $(USER_GOFLAGS)
 
-.PHONY: all build run run-standby test test-system test-full actionlint seaweedfs chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
+.PHONY: all build run run-standby test test-system test-full actionlint seaweedfs chaos compat-record lists-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
 
 all: build
 
@@ -169,6 +169,9 @@ compat: build deps
 compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, which make test-system compares against
 	@./test/deps rabbitmq
 	WARREN_COMPAT_ONLY=rabbitmq $(GO) test -tags $(TAGS),system ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
+
+lists-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's commands, feature flags and metric names, which make test compares against
+	$(GO) test -tags $(TAGS) ./test/compat/lists -count=1 -timeout 30m -run '^TestRecord$$' -record '$(BIN)/rabbitmq'
 
 stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOMP scenarios, which make test-system compares against
 	$(GO) test -tags $(TAGS),system ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
