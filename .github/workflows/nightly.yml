@@ -26,6 +26,7 @@ jobs:
           - rabbitmq
           - move
           - clients
+          - ansible
           - amqp10
           - streams
           - dashboards
