@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/internal/xdeath"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/xslices"
@@ -66,6 +67,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 	if n, moved := m.Extensions.DeathsSinceMove(); moved && (previous < 0 || previous >= int(n)) {
 		l.Message.Extensions = l.Message.Extensions.WithDeathsSinceMove(min(n+1, maxDeaths))
 	}
+	xdeath.ClearMovedTo(&l.Message)
 	p.Expiration = nil
 	if s.HasDeadLetterKey {
 		l.Message.RoutingKey, l.Message.Blind = s.DeadLetterKey, nil

@@ -121,3 +121,16 @@ func TestAMoveMarksAMessageOnlyIfItBypassesRouting(t *testing.T) {
 		t.Errorf("a move to an exchange: published %+v", p.got)
 	}
 }
+
+// With the mark, a subscription whose selector skips the message would reject it each time that its dead-letter route brings it back.
+func TestTheMarkOfAMoveEndsWhenTheMessageIsRouted(t *testing.T) {
+	for name, to := range map[string]*leader.Destination{"dead-lettered": nil, "moved to an exchange": {Exchange: "dlx"}} {
+		p, dead := &fakePublisher{}, expired
+		dead.To = to
+		xdeath.MarkMovedTo(&dead.Message, "q2")
+		routed(t, &fakeRoutes{queues: []queue.ID{2}}, p, letters, dead, 0, nil)
+		if len(p.got) != 1 || xdeath.WasMovedTo(&p.got[0].m, "q2") {
+			t.Errorf("%s: published %+v", name, p.got)
+		}
+	}
+}

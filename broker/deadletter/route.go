@@ -176,6 +176,7 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 	if to == (leader.Destination{}) {
 		return nil, nil, nil, 0, errUnroutable
 	}
+	xdeath.ClearMovedTo(&next)
 	next.Exchange = to.Exchange
 	also := append(keysOf(p.Headers, "CC"), next.Blind...)
 	if to.HasKey {

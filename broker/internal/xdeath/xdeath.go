@@ -58,6 +58,13 @@ func MarkMovedTo(m *queue.Message, name string) {
 	m.Extensions = m.Extensions.Without(extensionMovedTo).Append(extensionMovedTo, []byte(name))
 }
 
+// ClearMovedTo removes that mark from a message that is routed again.
+func ClearMovedTo(m *queue.Message) {
+	if _, marked := m.Extensions.Get(extensionMovedTo); marked {
+		m.Extensions = m.Extensions.Without(extensionMovedTo)
+	}
+}
+
 // WasMovedTo reports whether m has that mark for a queue. If so, its address says nothing about which consumers should get it.
 func WasMovedTo(m *queue.Message, name string) bool {
 	value, ok := m.Extensions.Get(extensionMovedTo)
