@@ -135,7 +135,7 @@ func (b Bucket) objects(ctx context.Context, e *manifest.Entry) (list []*object,
 
 // rank ranks the result of Bucket.objects. Objects overlap if a salvage has cut intact parts from one, or if the cluster has gone back to
 // an earlier state and continued. Modification times prove nothing, because copying a bucket changes them.
-func (s *Stream) rank(ctx context.Context, list []*object) error {
+func (s *Stream) rank(ctx context.Context, list []*object, skipUnreadable bool) error {
 	const corruptWhole, currentCluster, endsInManifest, intactWhole = -1, 1, 2, 3
 	end := s.entry.Last // the stream has an object that ends here, so a single candidate must be that object
 	for i, o := range list {
@@ -147,7 +147,7 @@ func (s *Stream) rank(ctx context.Context, list []*object) error {
 		}
 		if !last && list[i+1].IsPartOf(o.ID) { // an operator may have put an intact copy back
 			trial := &Stream{store: s.store, entry: s.entry}
-			if err := trial.scanOrSkip(ctx, o, o.First, true); err != nil {
+			if err := trial.scanOrSkip(ctx, o, o.First, skipUnreadable); err != nil {
 				return err
 			}
 			if o.rank = intactWhole; len(trial.Report.Gaps) > 0 {

@@ -358,6 +358,24 @@ func TestAnUnreadableObjectIsAGapOnlyOnRequest(t *testing.T) {
 	})
 }
 
+func TestAnUnreadableOriginalIsNotReplacedByItsSalvagedParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, whole := newRig(t, 20, 0), queue.Segment{First: 1, Last: 20, Chunked: true}
+		original := r.uploadPart("cluster", whole, 1, 20)
+		r.uploadPart("cluster", whole, 1, 13)
+		r.uploadPart("cluster", whole, 17, 20)
+		r.store.SetFault(func(_ context.Context, _ objectstore.Op, key string) (objectstore.Cause, bool) {
+			if key == original {
+				return objectstore.Failed, false
+			}
+			return "", false
+		})
+		if _, err := (Bucket{Store: r.store}).Scan(t.Context(), r.entry, func(int64, int64) {}); !errors.Is(err, manifest.ErrUnreadable) {
+			t.Errorf("the scan returned %v", err)
+		}
+	})
+}
+
 // Whatever an object contains, each offset is either restored intact or reported.
 func FuzzObject(f *testing.F) {
 	seeds := newRig(f, 5, 1)

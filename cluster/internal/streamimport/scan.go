@@ -39,7 +39,7 @@ func (b Bucket) Scan(ctx context.Context, e manifest.Entry, progress func(done, 
 		return nil, err
 	}
 	s := &Stream{store: b.Store, entry: e, last: e.Last}
-	if err := s.rank(ctx, listed); err != nil {
+	if err := s.rank(ctx, listed, b.SkipUnreadable); err != nil {
 		return nil, err
 	}
 	objects, superseded, err := disjoint(listed)
