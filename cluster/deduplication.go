@@ -56,7 +56,7 @@ func (r *reconciler) expiredWindows() (trims []queue.Command) {
 				r.logger.Warn("deduplication window shortened, because the IDs of a node or queue group exceeded their limit",
 					"vhost", q.Settings().VHost, "queue", q.Settings().Name, "ids", queue.WindowIDs(q), "limit", limit)
 			}
-			if ids < trimAtOnce && (q.NeedsTrim(now) || (limit > 0 && queue.WindowIDs(q) > limit)) {
+			if ids < trimAtOnce && (q.NeedsTrim(now) || queue.ExceedsLimit(q, limit)) {
 				trims = append(trims, queue.TrimWindows{Queue: q.ID()})
 				ids += min(queue.WindowIDs(q), queue.TrimLimit)
 			}

@@ -212,6 +212,7 @@ type cutImage struct {
 	duplicates uint64
 	restored   *restoring.Record
 	producers  []producer   // those that have changed, least recently used first
+	kept       uint64       // the number of all producers, if their group has a WindowLimit
 	publishers []NamedValue // nil unless one has changed
 }
 

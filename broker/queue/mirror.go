@@ -53,6 +53,7 @@ const (
 	stepAddShared
 	stepHandover
 	stepProvenHandover
+	stepKeepProducers
 )
 
 // maxMirroredNumber leaves room for the numbers that a copy assigns after a promotion.
@@ -67,7 +68,11 @@ func stepLevel(step mirrorStep) uint64 {
 	if h, ok := step.(*handover); ok && h.holds != "" {
 		return level.Seventh
 	}
-	switch step.(type) {
+	switch step := step.(type) {
+	case *covering:
+		return stepLevel(step.step)
+	case *keepProducers:
+		return level.Seventh
 	case *countTrimmed, *addShared, *handover:
 		return level.Sixth
 	}

@@ -30,6 +30,8 @@ func (r *reader) covering() *covering {
 		c.step = r.extendWindow()
 	case stepSetProducers:
 		c.step = r.setProducers()
+	case stepKeepProducers:
+		c.step = &keepProducers{r.Uvarint()}
 	case stepSetPublishers:
 		c.step = &setPublishers{r.namedValues(MaxStreamPublishers)}
 	case stepSetAcceptance:
@@ -109,7 +111,7 @@ func (c *extendWindow) applyTo(q *Queue, _ *State, _ moment, _ *mirror) Status {
 	return Applied
 }
 
-// setProducers replaces the stamps of some producers. The copy expires and evicts the others by itself.
+// setProducers replaces the stamps of some producers. The copy expires and evicts the others by itself, but see keepProducers.
 //
 //	producers uv, least recently used first, each: id, last use zigzag uv, floor uv, stamp count uv, stamp number deltas uv
 type setProducers struct{ list []producer }

@@ -231,7 +231,10 @@ func (r *Recording) Cut() (changed, deadLettering []ID, err error) {
 		return nil, nil, fmt.Errorf("the index of the messages added during one round exceeds %d MiB", maxRecordedBytes>>20)
 	}
 	for _, q := range r.queues {
-		q.cut, q.source = q.source.cutImage(q.since), nil
+		if q.cut = q.source.cutImage(q.since); r.state.windowLimit > 0 && q.source.producers != nil {
+			q.cut.kept = uint64(len(q.source.producers.byID))
+		}
+		q.source = nil
 		q.moved = r.state.relocations[q.id].changed > r.started
 		r.copiedBytes += q.cut.memory()
 	}

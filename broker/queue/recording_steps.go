@@ -26,6 +26,9 @@ func (q *recordedQueue) deduplicationSteps(yield func(mirrorStep) bool) {
 		func(part []producer, _ bool) bool { return len(part) == 0 || covering(&setProducers{part}) }) {
 		return
 	}
+	if cut.kept > 0 && !covering(&keepProducers{cut.kept}) {
+		return
+	}
 	if len(cut.publishers) > 0 && !covering(&setPublishers{cut.publishers}) {
 		return
 	}

@@ -2,6 +2,8 @@ package queue
 
 import (
 	"cmp"
+	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -49,20 +51,61 @@ func (t *producers) ids() uint64 {
 
 func producerIDs(producers, numbers int) uint64 { return uint64(2*producers + numbers/8) }
 
-// shortenToLimit applies the limit of LimitWindows. The windows and the producers may each keep at least half of it.
+// ExceedsLimit reports whether TrimWindows would shorten a queue. A table of producers can end up slightly above the limit.
+func ExceedsLimit(q *Queue, limit uint64) bool {
+	return limit > 0 && (hasSpareProducer(q, limit) || WindowIDs(q)-q.producers.ids() > limitBeside(q.producers.ids(), limit))
+}
+
+// limitBeside returns the part of a limit that the windows leave to the producers, or the reverse. Each may keep at least half.
+func limitBeside(others, limit uint64) uint64 { return limit - min(others, limit/2) }
+
+func hasSpareProducer(q *Queue, limit uint64) bool {
+	t := q.producers
+	return t != nil && producerIDs(len(t.byID)-1, t.numbers-len(t.order.Front().Value.(*producer).numbers)) >= limitBeside(WindowIDs(q)-t.ids(), limit)
+}
+
+// shortenToLimit applies the limit of LimitWindows.
 func shortenToLimit(q *Queue, limit uint64) {
 	if limit == 0 {
 		return
 	}
-	if t := q.producers; t != nil {
-		keep := limit - min(WindowIDs(q)-t.ids(), limit/2)
-		for n := 0; n < 2*TrimLimit && producerIDs(len(t.byID)-1, t.numbers-len(t.order.Front().Value.(*producer).numbers)) >= keep; n++ {
-			t.removeOldest()
-		}
+	removed := 0
+	for ; removed < 2*TrimLimit && hasSpareProducer(q, limit); removed++ {
+		q.producers.removeOldest()
+	}
+	if removed > 0 {
+		q.producers.shrink(removed)
 	}
 	if q.windows != nil {
-		q.windows.shorten(limit - min(q.producers.ids(), limit/2))
+		q.windows.shorten(limitBeside(q.producers.ids(), limit))
 	}
+}
+
+// shrink replaces the map if many producers have just left, because a map never frees memory.
+func (t *producers) shrink(removed int) {
+	if removed > len(t.byID)/8 {
+		t.byID = maps.Collect(maps.All(t.byID))
+	}
+}
+
+// keepProducers makes a copy forget the producers that its source has forgotten under a limit.
+//
+//	count uv
+type keepProducers struct{ count uint64 }
+
+func (c *keepProducers) append(dst []byte) []byte {
+	return binary.AppendUvarint(append(dst, stepKeepProducers), c.count)
+}
+
+func (c *keepProducers) applyTo(q *Queue, _ *State, _ moment, _ *mirror) Status {
+	if t := q.producers; t != nil {
+		before := len(t.byID)
+		for uint64(len(t.byID)) > max(c.count, 1) {
+			t.removeOldest()
+		}
+		t.shrink(before - len(t.byID))
+	}
+	return Applied
 }
 
 // idShare returns the number of IDs that a queue may hold although its group has reached MaxDeduplicationIDs.

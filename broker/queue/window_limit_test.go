@@ -92,7 +92,7 @@ func stampsOf(producers int) (stamps []*Stamp) {
 }
 
 func TestTheLargestProducerTableGivesWay(t *testing.T) {
-	const limit, few, many = 1000, 400, 5 * TrimLimit
+	const limit, few, many = 1002, 400, 5 * TrimLimit
 	s := newStamper(t)
 	s.publish(one, stampsOf(few)...)
 	s.publish([]ID{2}, stampsOf(many)...)
@@ -100,10 +100,12 @@ func TestTheLargestProducerTableGivesWay(t *testing.T) {
 		t.Errorf("%d producers count as %d IDs", few+many, held)
 	}
 	s.apply(LimitWindows{limit})
-	for range 3 {
-		s.apply(TrimWindows{Queue: 1}, TrimWindows{Queue: 2})
+	for trims := 0; ExceedsLimit(s.state.Queue(2), limit); trims++ {
+		if s.apply(TrimWindows{Queue: 1}, TrimWindows{Queue: 2}); trims > 3 {
+			t.Fatal("the queue still exceeds the limit")
+		}
 	}
-	if ids := WindowIDs(s.state.Queue(2)); ids < limit || ids > limit+3 || s.state.Totals() != expectedTotals(s.state) {
+	if ids := WindowIDs(s.state.Queue(2)); ids <= limit || ids > limit+3 || s.state.Totals() != expectedTotals(s.state) {
 		t.Errorf("the large table counts as %d IDs, and the totals are %+v", ids, s.state.Totals())
 	}
 	if a := s.publish(one, stampsOf(few)...); a.Count != few {
@@ -136,4 +138,26 @@ func TestALimitKeepsTheLatestProducer(t *testing.T) {
 		s.expect(false, stampOf(1, n+1, 0))
 	}
 	s.expect(true, stampOf(1, 1, 0))
+}
+
+func TestACopyForgetsTheProducersThatItsSourceHasForgotten(t *testing.T) {
+	p := newTestPair(t, Settings{})
+	stamps := stampsOf(500)
+	for round := range 6 {
+		if round == 2 {
+			p.source.do(LimitWindows{100}, TrimWindows{Queue: 1})
+		} else {
+			var messages []Message
+			for _, stamp := range stamps[:100] {
+				messages = append(messages, Message{TTL: NoTTL, Stamp: stamp})
+			}
+			p.source.publish(1, messages...)
+			stamps = stamps[100:]
+		}
+		p.round()
+		source, copied := p.source.state.Queue(1).producers, p.copy.state.Queue(1).producers
+		if !bytes.Equal(copied.append(nil), source.append(nil)) || p.copy.state.Totals() != expectedTotals(p.copy.state) {
+			t.Fatalf("round %d: the source has %d producers, and its copy %d", round, len(source.byID), len(copied.byID))
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/internal/budget"
@@ -30,7 +31,13 @@ type IDs struct {
 // Measure estimates the memory of the queues' queue.HeldIDs. It also announces the limit that this node needs.
 func (d IDs) Measure() (bytes int64) {
 	var ids uint64
-	d.Each(func(_ uint64, s *queue.State) { ids += s.Totals().HeldIDs })
+	d.Each(func(_ uint64, s *queue.State) {
+		if s.Level() >= level.Seventh {
+			ids += s.Totals().HeldIDs
+		} else { // producers cannot give way yet, so counting them could block a node for the rest of an upgrade
+			ids += s.Totals().DeduplicationIDs
+		}
+	})
 	var node windows
 	allowed := nodeAllowance(d.Budget.Status().Limit)
 	if !ample(ids, allowed) { // the totals are cheaper to read than the queues
