@@ -39,9 +39,9 @@ func (pr *proposer) propose(ctx context.Context, c *pb.MetaCommand) outcome {
 	out := pr.await(ctx, prop)
 	for _, c := range out.result.Changes { // only the proposer logs, because other nodes may be replaying the entry
 		if c.Lost && c.Exchange != nil {
-			pr.cfg.Logger.Info("exchange and its bindings deleted after a restart or node failure", "vhost", c.VHost, "exchange", c.Exchange.Name)
+			pr.cfg.Logger.Info("non-durable exchange and its bindings deleted after a restart or node failure", "vhost", c.VHost, "exchange", c.Exchange.Name)
 		} else if c.Lost && !c.Queue.Exclusive {
-			pr.cfg.Logger.Info("queue and its bindings deleted after a restart or node failure", "vhost", c.VHost, "queue", c.Queue.Name)
+			pr.cfg.Logger.Info("non-durable queue and its bindings deleted after a restart or node failure", "vhost", c.VHost, "queue", c.Queue.Name)
 		}
 	}
 	return out
