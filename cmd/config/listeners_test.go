@@ -120,6 +120,19 @@ func TestListenerOfAnUnlistedPluginIsNamed(t *testing.T) {
 	}
 }
 
+func TestAManagementAddressOnAllInterfacesBesideANarrowOneIsNamed(t *testing.T) {
+	for lines, warns := range map[string]bool{
+		"management.listener.port = 1; management.tcp.ip = 127.0.0.1":                               true,
+		"management.listener.ip = 127.0.0.1; management.tcp.port = 2":                               true,
+		"management.listener.port = 1; management.tcp.port = 2":                                     false,
+		"management.listener.port = 1; management.listener.ip = ::1; management.tcp.ip = 127.0.0.1": false,
+	} {
+		if s, err := with(strings.Split(lines, "; ")...).load(); err != nil || hasWarning(s, "and so on all interfaces") != warns {
+			t.Errorf("%s: warnings %q: %v", lines, s.Warnings, err)
+		}
+	}
+}
+
 func TestErlangsDefaultTLSVersionsApply(t *testing.T) {
 	only13 := tlsfiles.Versions{Oldest: tls.VersionTLS13, Newest: tls.VersionTLS13}
 	for value, limits := range map[string]bool{"['tlsv1.3']": true, "'tlsv1.3'": true, "['tlsv1.3', 'tlsv1.1']": true, "['tlsv1.2']": false, "['tlsv1.3', 'tlsv1.2']": false} {
