@@ -5,8 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/internal/xdeath"
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 func TestSelectorUsesClusterTimeWhenDecidingWhichMessagesToDiscard(t *testing.T) {
@@ -17,5 +20,24 @@ func TestSelectorUsesClusterTimeWhenDecidingWhichMessagesToDiscard(t *testing.T)
 		selector := fmt.Sprint("UTC() < ", time.Now().UnixMilli())
 		f.consume(core.ConsumeOptions{DiscardUnselected: true, Filters: filter.Set{SQL: selector}}).Start()
 		f.expect("m")
+	})
+}
+
+// A rejection dead-letters the message again. It may be the last copy, so it must not be discarded like one from the topic.
+func TestAReplayedMessageThatFailsTheSelectorIsRejected(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		for _, movedTo := range []string{"q", "another queue"} {
+			m := &queue.Message{Properties: []byte{0, 0}}
+			xdeath.MarkMovedTo(m, movedTo)
+			if err := f.backend.Publish(f.ctx, []queue.ID{f.backend.Queue("/", "q").ID}, m, confirm.Receipt{}); err != nil {
+				f.Fatal(err)
+			}
+		}
+		f.consume(core.ConsumeOptions{DiscardUnselected: true, Filters: filter.Set{SQL: "region = 'eu'"}}).Start()
+		f.expect()
+		ready, _, err := f.backend.Counts(f.ctx, f.backend.Queue("/", "q").ID)
+		if skipped, held := f.backend.Skipped("/", "q"), f.backend.Held("/", "q"); err != nil || skipped != 1 || held != 0 || ready != 0 {
+			f.Errorf("%d messages were skipped, %d are held, and %d are ready: %v", skipped, held, ready, err)
+		}
 	})
 }

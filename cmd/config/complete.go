@@ -67,7 +67,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	s.completeProtocols()
 	s.warnOfCleartext()
 	s.warnOfXMPP()
-	s.warnOfWiderManagement()
+	warnOfWiderManagement(s)
 	s.warnOfPartitionHandling()
 	s.warnOfInvalidPermissions()
 	switch given := c.TLS.Cert != "" || c.TLS.Key != ""; {

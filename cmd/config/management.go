@@ -107,7 +107,7 @@ func managementAddresses(group, defaultPort string) func([]conf.Setting) string 
 }
 
 // warnOfWiderManagement warns if one group of keys limits the API to an IP address, while another serves it on all.
-func (s *Settings) warnOfWiderManagement() {
+func warnOfWiderManagement(s *Settings) {
 	for _, flag := range []string{"management", "management-tls"} {
 		row := s.row(flag)
 		first, second, two := strings.Cut(row.Value.String(), ",")

@@ -3,10 +3,6 @@ package stomp
 import (
 	"reflect"
 	"testing"
-
-	"github.com/warrenmq/warren/broker/confirm"
-	"github.com/warrenmq/warren/broker/internal/xdeath"
-	"github.com/warrenmq/warren/broker/queue"
 )
 
 func TestSubscribeHeadersBecomeConsumerArguments(t *testing.T) {
@@ -48,26 +44,6 @@ func TestTopicSubscriptionDiscardsMessagesNotMatchingSelector(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A rejection dead-letters the message again. It may be the last copy, so it must not be discarded like one from the topic.
-func TestAReplayedMessageThatFailsTheSelectorIsRejected(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
-		a, name := r.connect(), subscriptionQueueName("k", "1")
-		a.send("SUBSCRIBE|id:1|destination:/topic/k|durable:true|selector:region = 'eu'|receipt:r")
-		a.expect("RECEIPT")
-		for _, movedTo := range []string{name, "another queue"} {
-			m := &queue.Message{RoutingKey: "k", Properties: []byte{0, 0}}
-			xdeath.MarkMovedTo(m, movedTo)
-			if err := r.Publish(t.Context(), []queue.ID{r.Queue("/", name).ID}, m, confirm.Receipt{}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		a.expectNothing()
-		if skipped, left := r.Skipped("/", name), r.Held("/", name)+int(r.ready(name)); skipped != 1 || left != 0 {
-			t.Errorf("%d messages were skipped, and %d are left", skipped, left)
-		}
-	})
 }
 
 func TestInvalidSelectorsAndBrowsersAreRefused(t *testing.T) {
