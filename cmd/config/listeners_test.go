@@ -122,8 +122,10 @@ func TestListenerOfAnUnlistedPluginIsNamed(t *testing.T) {
 
 func TestAManagementAddressOnAllInterfacesBesideANarrowOneIsNamed(t *testing.T) {
 	for lines, warns := range map[string]bool{
-		"management.listener.port = 1; management.tcp.ip = 127.0.0.1":                               true,
-		"management.listener.ip = 127.0.0.1; management.tcp.port = 2":                               true,
+		"management.listener.port = 1; management.tcp.ip = 127.0.0.1":                             true,
+		"management.listener.ip = 127.0.0.1; management.tcp.port = 2":                             true,
+		"management.listener.port = 1; management.listener.ip = 0.0.0.0; management.tcp.ip = ::1": true,
+		"management.tcp.port = 1,2":                                                                 false,
 		"management.listener.port = 1; management.tcp.port = 2":                                     false,
 		"management.listener.port = 1; management.listener.ip = ::1; management.tcp.ip = 127.0.0.1": false,
 	} {

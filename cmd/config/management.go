@@ -108,10 +108,13 @@ func managementAddresses(group, defaultPort string) func([]conf.Setting) string 
 
 // warnOfWiderManagement warns if one group of keys limits the API to an IP address, while another serves it on all.
 func warnOfWiderManagement(s *Settings) {
+	isWide := func(address string) bool {
+		return strings.Trim(address[:strings.LastIndexByte(address, ':')+1], "[]:0.") == ""
+	}
 	for _, flag := range []string{"management", "management-tls"} {
 		row := s.row(flag)
 		first, second, two := strings.Cut(row.Value.String(), ",")
-		if two && strings.HasPrefix(row.setAs, "management.") && strings.HasPrefix(first, ":") != strings.HasPrefix(second, ":") {
+		if two && strings.HasPrefix(row.setAs, "management.") && isWide(first) != isWide(second) {
 			s.warn("%s: the management API listens on both %s and %s, and so on all interfaces, because management.listener.* adds an address; "+
 				"give each group of keys an ip, or remove one group", row.source, first, second)
 		}
