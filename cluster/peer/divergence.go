@@ -198,10 +198,11 @@ func (t *Transport) noteDiscarded(entries, since string) {
 	})
 }
 
-// checkFollower notices that a follower has come back with a shorter log than it had acknowledged to this leader.
+// checkFollower notices that a follower has come back with a shorter log than it had acknowledged to this leader. Only a request that
+// follows that acknowledgement shows it, because concurrent requests can be served in any order.
 func (t *Transport) checkFollower(term uint64, id string, sent time.Time, last uint64) {
-	before, r := t.Progress(id), t.raft.Load()
-	if r == nil || last >= min(before.LastIndex, r.CommitIndex()) || !sent.After(before.At) || !t.lease.acknowledgedIn(term, id) {
+	before, r := t.progress.latest(id), t.raft.Load()
+	if r == nil || last >= min(before.LastIndex, r.CommitIndex()) || !sent.After(before.received) || !t.lease.acknowledgedIn(term, id) {
 		return
 	}
 	if last == 0 { // the replica was discarded, and starts again

@@ -176,22 +176,29 @@ type Progress struct {
 
 type progress struct {
 	mu    sync.Mutex
-	peers map[string]Progress
+	peers map[string]response
+}
+
+type response struct {
+	Progress
+	received time.Time
 }
 
 func (p *progress) note(peer string, lastIndex uint64, sent time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !sent.Before(p.peers[peer].At) {
-		p.peers[peer] = Progress{LastIndex: lastIndex, At: sent}
+		p.peers[peer] = response{Progress{LastIndex: lastIndex, At: sent}, time.Now()}
 	}
 }
 
 // Progress returns the last log position reported by a follower of this node.
-func (t *Transport) Progress(serverID string) Progress {
-	t.progress.mu.Lock()
-	defer t.progress.mu.Unlock()
-	return t.progress.peers[serverID]
+func (t *Transport) Progress(serverID string) Progress { return t.progress.latest(serverID).Progress }
+
+func (p *progress) latest(peer string) response {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.peers[peer]
 }
 
 // voteDelay keeps a follower from voting while the leader's lease may still rely on the follower's acknowledgement. Raft enforces this rule

@@ -346,6 +346,24 @@ func TestARevertedFollowerIsReportedAndCausesNoElection(t *testing.T) {
 	}
 }
 
+// An append and a later heartbeat both wait for a new link. The follower answers the heartbeat first, but that response arrives second.
+func TestResponsesThatOvertakeEachOtherAreNoRevert(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		network, found, began := memconn.New(), newDivergences(), time.Now()
+		members := cluster(t, network, found.option)
+		leader := awaitElected(t, members...)
+		must(t, leader.raft.Apply([]byte{1}, 0).Error())
+		time.Sleep(time.Second)
+		synctest.Wait()
+		follower := members[slices.IndexFunc(members, func(m *member) bool { return m != leader })].id
+		transport, term, last := leader.transport, leader.raft.CurrentTerm(), leader.raft.CommitIndex()
+		transport.progress.forget(follower)
+		transport.acknowledged(term, raft.ServerID(follower), began.Add(-time.Second), last)
+		transport.acknowledged(term, raft.ServerID(follower), began.Add(-time.Millisecond), last-1)
+		found.want(t, nil)
+	})
+}
+
 func TestANodeThatHasForgottenItsPreviousRunIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network, found := memconn.New(), newDivergences()

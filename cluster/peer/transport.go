@@ -55,7 +55,7 @@ func newTransport(all *Transports, group uint64) *Transport {
 		all: all, group: group,
 		consumer: make(chan raft.RPC),
 		ctx:      ctx, cancel: cancel,
-		progress:  progress{peers: make(map[string]Progress)},
+		progress:  progress{peers: make(map[string]response)},
 		voteDelay: voteDelay{until: time.Now().Add(all.cfg.Lease)},
 		first:     firstElection{floor: lineage.TermFloor(time.Now())},
 	}
