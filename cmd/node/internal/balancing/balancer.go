@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
 	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 const (
@@ -155,6 +156,12 @@ func (b *Balancer) addNeighbors(g *plan.Group) {
 				reason = ""
 			}
 			g.Burdens = append(g.Burdens, plan.Move{Queue: q.ID, Reason: reason})
+		}
+		if len(g.Burdens) > 0 {
+			leaves := func(q *topology.Queue) bool { return latest.Burdens[uint64(q.ID)] == "" && !b.fixed(q) && !canceled(q) }
+			if q := xslices.Find(t.QueuesIn(g.ID), leaves); q != nil {
+				g.Neighbor = q.ID
+			}
 		}
 		for _, id := range latest.Delayed {
 			if q := t.QueueByID(queue.ID(id)); q != nil && q.Group == g.ID && !b.fixed(q) && !canceled(q) {

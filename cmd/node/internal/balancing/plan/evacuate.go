@@ -33,9 +33,7 @@ func Evacuate(groups []Group, limit int) (Move, bool) {
 		return cmp.Or(cmp.Compare(Rank(a.Count, limit, a.Reserved), Rank(b.Count, limit, b.Reserved)), cmp.Compare(a.ID, b.ID))
 	})
 	for _, from := range groups {
-		i := slices.IndexFunc(groups, func(to Group) bool {
-			return to.Node == from.Node && to.Replicas == from.Replicas && !to.Closed && to.MostBacklogged < Quiet && to.High <= roomyGroup && len(to.Burdens) == 0
-		})
+		i := slices.IndexFunc(groups, func(to Group) bool { return to.canRelieve(&from) })
 		if i >= 0 && from.LeastBacklogged >= busyGroup && len(from.Delayed) > 0 {
 			reason := fmt.Sprintf("other queues keep queue group %d waiting for disks or the network %d%% of the time", from.ID, percent(from.LeastBacklogged))
 			return Move{from.Delayed[0], groups[i].ID, reason}, true

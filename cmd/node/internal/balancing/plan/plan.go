@@ -45,6 +45,8 @@ type Group struct {
 	Count     int  // all of its queues, including those that Queues leaves out
 	Queues    []Queue
 	Burdens   []Move // the queues that burden others, without targets; a queue that must stay has no reason
+	// Neighbor is a queue that can move, and that shares the group with a burden without being one. It is 0 if there is none.
+	Neighbor queue.ID
 
 	// The least and the greatest share of the time in which the group had a backlog of uncommitted entries.
 	LeastBacklogged, MostBacklogged float64

@@ -23,6 +23,7 @@ func Burdens(group uint64, bytes map[uint64]float64) map[uint64]string {
 
 // Separate moves a queue that burdens others to another group of its node. That group has no other queues, or only such ones. It has
 // fewer queues than the source even after the move, so the moves end. A saturated source waits, because the copy would not catch up.
+// If the node has no such group, or the queue must stay, its neighbors leave instead.
 func Separate(groups []Group) (Move, bool) {
 	groups = slices.SortedFunc(slices.Values(groups), func(a, b Group) int { return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.ID, b.ID)) })
 	for _, from := range slices.Backward(groups) {
@@ -33,5 +34,17 @@ func Separate(groups []Group) (Move, bool) {
 			}
 		}
 	}
+	for _, from := range groups {
+		for _, to := range groups {
+			if from.Neighbor != 0 && from.LeastBacklogged < busyGroup && to.canRelieve(&from) && !to.Reserved {
+				return Move{from.Neighbor, to.ID, fmt.Sprintf("another queue of queue group %d has a large backlog", from.ID)}, true
+			}
+		}
+	}
 	return Move{}, false
+}
+
+// canRelieve reports whether g is a calm place for the small queues of another group.
+func (g *Group) canRelieve(from *Group) bool {
+	return g.Node == from.Node && g.Replicas == from.Replicas && !g.Closed && g.MostBacklogged < Quiet && g.High <= roomyGroup && len(g.Burdens) == 0
 }

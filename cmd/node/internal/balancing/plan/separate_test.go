@@ -34,3 +34,26 @@ func TestABurdenMovesOnlyAwayFromOtherQueues(t *testing.T) {
 		}
 	}
 }
+
+func TestNeighborsLeaveABurdenThatHasNowhereToGo(t *testing.T) {
+	packed := Group{ID: 1, Node: "a", Count: 20, Burdens: []Move{{Queue: 9, Reason: "large"}}, Neighbor: 5}
+	importing, stays := packed, packed
+	importing.LeastBacklogged, stays.Burdens = 0.9, []Move{{Queue: 9}}
+	for name, c := range map[string]struct {
+		groups []Group
+		want   Move
+	}{
+		"the burden moves if it can": {[]Group{packed, {ID: 2, Node: "a", Count: 1}, {ID: 3, Node: "a"}}, Move{Queue: 9, To: 3}},
+		"no group is empty":          {[]Group{packed, {ID: 2, Node: "a", Count: 7}, {ID: 3, Node: "a", Count: 1}}, Move{Queue: 5, To: 3}},
+		"the burden must stay":       {[]Group{stays, {ID: 2, Node: "a"}}, Move{Queue: 5, To: 2}},
+		"not during its import":      {[]Group{importing, {ID: 2, Node: "a", Count: 1}}, Move{}},
+		"not to unfit groups": {[]Group{stays, {ID: 2, Node: "b"}, {ID: 3, Node: "a", Closed: true}, {ID: 4, Node: "a", High: 0.9},
+			{ID: 5, Node: "a", Reserved: true}, {ID: 6, Node: "a", Count: 1, Burdens: stays.Burdens}}, Move{}},
+	} {
+		move, ok := Separate(c.groups)
+		if ok != (c.want.To != 0) || move.Queue != c.want.Queue || move.To != c.want.To ||
+			(move.Queue == 5 && (topology.QueueMove{Reason: move.Reason}).Separated()) {
+			t.Errorf("%s: the move is %+v", name, move)
+		}
+	}
+}
