@@ -55,21 +55,22 @@ func TestAQueueWorksWhileOtherMovesHoldAllSlots(t *testing.T) {
 			p.AwaitConfirms(time.Minute)
 		}
 		c.Machines[2].SlowDisk(time.Second) // slows the copies, but not the majorities of the other groups
-		completed := func(queue string) bool { return queuePlacementAt(t, m, queue).Move.State == moveplan.Completed }
+		// On that disk, a large move either completes or times out. Both free its slot.
+		holdsSlot := func(queue string) bool { return queuePlacementAt(t, m, queue).Move.State == moveplan.Active }
 		for _, queue := range []string{"q0", "q1", "q2"} {
 			mustCall(t, m, http.MethodPut, moveRoute(queue), `{"node":"n3","replicas":1}`, http.StatusOK, nil)
 			time.Sleep(100 * time.Millisecond)
 		}
 		p.PublishTo("q2", numbers(1, 5)...)
 		p.AwaitConfirms(time.Second)
-		if completed("q0") || completed("q1") {
+		if !holdsSlot("q0") || !holdsSlot("q1") {
 			t.Fatal("a slot was free before the publishes were confirmed")
 		}
 		c.Await(5*time.Minute, "the last move has completed", func() bool {
 			time.Sleep(100 * time.Millisecond)
-			return completed("q2")
+			return queuePlacementAt(t, m, "q2").Move.State == moveplan.Completed
 		})
-		if !completed("q0") && !completed("q1") {
+		if holdsSlot("q0") && holdsSlot("q1") {
 			t.Error("the last move did not wait for a slot")
 		}
 		c.Machines[2].SlowDisk(0)
