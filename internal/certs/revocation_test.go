@@ -243,7 +243,7 @@ func TestAHoldDoesNotEndInDoubt(t *testing.T) {
 
 func TestListsWithoutEffectAreReportedInEveryMode(t *testing.T) {
 	p := newPKI(pkiKinds[0], scopeKinds[0])
-	noSigner, stranger := p.root.issue("no signer", x509.KeyUsageCertSign, nil, nil), issued{}.issue("stranger", caUsage, nil, nil)
+	noSigner, unknownCA := p.root.issue("no signer", x509.KeyUsageCertSign, nil, nil), issued{}.issue("unknown CA", caUsage, nil, nil)
 	idle := p.root.issue("idle", caUsage, nil, nil)
 	cas := ParseCAs(pemOf(p.root.Certificate, noSigner.Certificate, idle.Certificate)) // the peer sends its issuer
 	const unsigned = "is not signed by"
@@ -260,7 +260,7 @@ func TestListsWithoutEffectAreReportedInEveryMode(t *testing.T) {
 		"an indirect list":       {idle.list(edition{number: 1}, sequence(primitive(4, yes)), nil), "indirect", "indirect"},
 		"no cRLSign":             {noSigner.cleanList(), unsigned, unsigned},
 		"an unknown key":         {p.root.issue("idle", caUsage, nil, nil).cleanList(), unsigned, unsigned},
-		"an unknown CA":          {stranger.cleanList(), "", unsigned},
+		"an unknown CA":          {unknownCA.cleanList(), "", unsigned},
 	} {
 		for _, check := range []CRLCheck{CheckChain, CheckPeer, CheckBestEffort} {
 			dir := writeLists(t, tc.list, p.root.cleanList(), p.issuer.cleanList())
