@@ -230,6 +230,18 @@ func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	return Result{Changes: markLost(changes)}, nil
 }
 
+// RoutesThroughNonDurable reports whether a non-durable exchange leads to a replicated queue.
+func RoutesThroughNonDurable(t *Topology) bool {
+	for _, v := range t.vhosts {
+		for name := range v.leadingToReplicatedQueues() {
+			if x := v.exchanges[name]; x != nil && !x.Durable {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // leadingToReplicatedQueues returns the names of the exchanges from which bindings and alternate exchanges can lead a message to a
 // replicated queue. An exchange's hidden queue counts, because it may hold confirmed messages.
 func (v *vhost) leadingToReplicatedQueues() map[string]bool {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/wait"
-	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -111,7 +110,7 @@ func (a *announcer) run(ctx context.Context) {
 
 // broadcast reports whether every registered process has accepted the deletions.
 func (a *announcer) broadcast(ctx context.Context, queues []uint64) bool {
-	req := &pb.MetaAnnounceRequest{Queues: queues, Processes: a.processes()}
+	req := &pb.MetaAnnounceRequest{Queues: queues, Processes: processesOf(a.local.Nodes())}
 	var others []string
 	for _, p := range req.Processes {
 		if p.GetId() != a.cfg.Self.ID {
@@ -150,14 +149,10 @@ func (a *announcer) send(ctx context.Context, id string, req *pb.MetaAnnounceReq
 	return resp.GetAccepted()
 }
 
-func (a *announcer) processes() []*pb.MetaProcess {
-	return xslices.Map(a.local.Nodes(), func(n Node) *pb.MetaProcess { return &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch} })
-}
-
 // accepts records the deletions, and reports whether they may be acknowledged. It compares the processes last, so a new process either
 // inherits the deletions or makes the comparison fail.
 func (a *announcer) accepts(req *pb.MetaAnnounceRequest) bool {
-	return a.deletions.receive(req.GetQueues()) && slices.EqualFunc(a.processes(), req.GetProcesses(), func(p, q *pb.MetaProcess) bool {
+	return a.deletions.receive(req.GetQueues()) && slices.EqualFunc(processesOf(a.local.Nodes()), req.GetProcesses(), func(p, q *pb.MetaProcess) bool {
 		return p.GetId() == q.GetId() && p.GetEpoch() == q.GetEpoch()
 	})
 }

@@ -36,7 +36,7 @@
 //
 // hashicorp/raft sends a new commit index to followers only with the next append or after CommitTimeout. The commit notice avoids that
 // delay. After applying one of its own entries, the leader sends each follower an empty AppendEntries request. The request uses the applied
-// entry as both its previous entry and its commit index. notice.go explains why this is safe.
+// entry as both its previous entry and its commit index. Package notice explains why this is safe.
 //
 // # Goroutines and locks
 //

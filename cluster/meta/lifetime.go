@@ -6,8 +6,12 @@ import (
 	"math"
 	"slices"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
+	"github.com/warrenmq/warren/internal/xslices"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -81,6 +85,43 @@ func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	return topology.Result{Changes: append(r.Changes, gone.Changes...)}, errors.Join(err, dropErr)
 }
 
+// overlapping returns the processes from which a joining process inherits non-durable exchanges. These are normally the running ones.
+//
+// Below level 7, the state machine also drops the exchanges that replicated queues need. If there are any, the exited processes count
+// too. A single node has no other process to inherit from, so it first reports its level, and is refused until the level has risen.
+func (m *membership) overlapping(ctx context.Context, r *raft.Raft, joining Node) ([]*pb.MetaProcess, error) {
+	if m.local.Level() >= level.Seventh || m.cfg.Self.Level < level.Seventh {
+		return m.cfg.alive(), nil
+	}
+	if err := m.node.calls.do(func() raft.Future { return r.Barrier(enqueueTimeout) }); err != nil {
+		return nil, err
+	}
+	var needed bool
+	if m.local.View(func(t *topology.Topology) { needed = t.Level() < level.Seventh && topology.RoutesThroughNonDurable(t) }); !needed {
+		return m.cfg.alive(), nil
+	}
+	all := processesOf(m.local.Nodes())
+	old, known := m.local.Node(joining.ID)
+	if !known || old.Epoch >= joining.Epoch {
+		return all, nil
+	}
+	old.Level = max(old.Level, joining.Level)
+	err := m.proposer.propose(ctx, registerCommand(nodeToProto(old), all)).err
+	if err == nil && len(all) == 1 && m.local.Level() < level.Seventh {
+		wait.Signal(m.housekeeping)
+		err = errors.New("the cluster level has not risen yet")
+	}
+	return all, err
+}
+
+func processesOf(nodes []Node) []*pb.MetaProcess {
+	return xslices.Map(nodes, func(n Node) *pb.MetaProcess { return &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch} })
+}
+
+func registerCommand(n *pb.MetaNode, alive []*pb.MetaProcess) *pb.MetaCommand {
+	return &pb.MetaCommand{Body: &pb.MetaCommand_Register{Register: &pb.MetaRegister{Node: n, Alive: alive}}}
+}
+
 // transients deletes the transient queues of dead nodes. It normally waits DropAfter, in case the node is only unreachable. If the process
 // is known to have exited, it does not wait, because clients are about to redeclare the queues, and a publish to an old queue blocks until
 // that queue is deleted.
@@ -134,8 +175,7 @@ func (t *leaderState) reinstate(ctx context.Context, v view) error {
 	for _, n := range v.nodes {
 		runs := slices.ContainsFunc(alive, func(p *pb.MetaProcess) bool { return p.GetId() == n.ID && p.GetEpoch() == n.Epoch })
 		if n.Ended && v.alive[n.ID] && runs {
-			errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
-				Register: &pb.MetaRegister{Node: nodeToProto(n), Alive: alive}}}).err)
+			errs = errors.Join(errs, t.proposer.propose(ctx, registerCommand(nodeToProto(n), alive)).err)
 		}
 	}
 	return errs

@@ -1,12 +1,14 @@
 package meta
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -170,4 +172,57 @@ func TestAFullRestartKeepsRoutingToAReplicatedQueueAndLogsItsDeletions(t *testin
 			}
 		}
 	})
+}
+
+// Below level 7, the state machine deletes every non-durable exchange when the last process of a full restart registers.
+func TestTheRestartOfAnUpgradeKeepsRoutingToAReplicatedQueue(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		nodes    []string
+		upgraded int // the other nodes stay down
+		level    uint64
+	}{
+		{"a single node", []string{"a"}, 1, level.Seventh},
+		{"all nodes at once", []string{"a", "b", "c"}, 3, level.Seventh},
+		{"one node stays down", []string{"a", "b", "c"}, 2, level.Sixth},
+	} {
+		for _, bound := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, bound %v", tt.name, bound), func(t *testing.T) {
+				simulate(t, func(t *testing.T, c *simCluster) {
+					nodes := c.addAll(func(cfg *Config) { cfg.Self.Level, cfg.Expect = level.Sixth, len(tt.nodes) }, tt.nodes...)
+					c.awaitLevel(t, level.Sixth)
+					time.Sleep(time.Minute)
+					c.volatile("x")
+					if bound {
+						for _, command := range []topology.Command{
+							topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true, Group: 1}},
+							topology.Bind{Binding: topology.Binding{VHost: "/", Source: "x", Destination: "q"}},
+						} {
+							_, err := c.leader().running().Apply(t.Context(), command)
+							must(t, err)
+						}
+					}
+					for restart := range 2 {
+						for _, n := range nodes {
+							if n.running() != nil {
+								n.stop()
+							}
+						}
+						time.Sleep(2 * time.Second)
+						for _, n := range nodes[:tt.upgraded] {
+							n.cfg.Self.Level = level.Seventh
+							n.start()
+						}
+						c.awaitLevel(t, tt.level)
+						time.Sleep(time.Minute)
+						for _, n := range nodes[:tt.upgraded] {
+							if n.hasExchange("x") != bound {
+								t.Errorf("after restart %d, %s has the exchange: %v", restart+1, n.id(), !bound)
+							}
+						}
+					}
+				})
+			})
+		}
+	}
 }

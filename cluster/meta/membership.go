@@ -194,8 +194,11 @@ func (m *membership) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.Me
 	if req.GetLost() {
 		return m.demoteNode(r, req.GetNode().GetId())
 	}
-	out := m.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
-		Register: &pb.MetaRegister{Node: req.GetNode(), Alive: m.cfg.alive()}}})
+	alive, err := m.overlapping(ctx, r, nodeFromProto(req.GetNode()))
+	if err != nil {
+		return nil, fmt.Errorf("keep the non-durable exchanges: %w", err)
+	}
+	out := m.proposer.propose(ctx, registerCommand(req.GetNode(), alive))
 	if errors.Is(out.err, ErrForgotten) {
 		m.log.Warn("refused a join request from a node that was removed from the cluster", "node", req.GetNode().GetId())
 		// Index is that of the registration of the server that has the name now, or 0 if the node is no longer a member.

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/meta/internal/diskmonitor"
+	"github.com/warrenmq/warren/cluster/meta/internal/notice"
 	"github.com/warrenmq/warren/cluster/meta/internal/transport"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -38,7 +39,7 @@ type Meta struct {
 
 	cfg       *Config // shared by all parts; read-only after New
 	fsm       *fsm
-	notifier  *notifier
+	notifier  *notice.Notifier
 	grants    *grants
 	proposer  *proposer
 	announcer *announcer
@@ -82,9 +83,9 @@ func (d *diskWrites) WriteTimes() log.Histogram { return d.disk.WriteTimes() }
 func (m *Meta) buildReplication(bootstrap *bootstrapState) {
 	cfg, self := m.cfg, m.cfg.Self
 	proposals := newProposals(self.ID, self.Epoch)
-	m.notifier = newNotifier(self.ID)
+	m.notifier = notice.New(self.ID)
 	f := &fsm{
-		state: newState(), committed: m.notifier.committed, finish: proposals.finish, restored: proposals.restored,
+		state: newState(), committed: m.notifier.Committed, finish: proposals.finish, restored: proposals.restored,
 		self: mqttstate.Process{Node: self.ID, Epoch: self.Epoch}, events: &eventSource{to: cfg.Events, proposals: proposals},
 	}
 	node := &raftNode{cfg: cfg, log: cfg.Logger, fsm: f, bootstrap: bootstrap, stalls: m.disk, refused: make(chan error, 1)}
@@ -182,7 +183,7 @@ func (m *Meta) run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	parts.Go(func() { m.proposer.proposals.run(ctx, m.proposer.send) })
 	parts.Go(func() { m.proposer.appender.run(ctx, r) })
-	parts.Go(func() { m.notifier.run(ctx, r, m.raftNode.transport) })
+	parts.Go(func() { m.notifier.Run(ctx, r, m.raftNode.transport) })
 	parts.Go(func() { m.visibility.run(ctx) })
 	parts.Go(func() { m.readBarrier.barriers.run(ctx, m.readBarrier.catchUp) })
 	parts.Go(func() { m.readBarrier.lease.run(ctx, m.readBarrier.barriers.await, m.cfg.Logger) })

@@ -23,7 +23,7 @@ import (
 const (
 	heartbeatTimeout   = time.Second
 	leaseTimeout       = time.Second // must exceed the 400 ms between heartbeat batches (see peer.link)
-	commitTimeout      = time.Second // only a fallback: the leader normally tells followers of each commit at once (notice.go)
+	commitTimeout      = time.Second // only a fallback: the leader normally tells followers of each commit at once (package notice)
 	leaderPollInterval = 100 * time.Millisecond
 	maxAppend          = 64 // maximum entries per request; an entry holds up to 256 KiB
 )

@@ -282,7 +282,7 @@ func (rb *readBarrier) termOf(ctx context.Context, id string) uint64 {
 }
 
 // lastChange returns the index of the last command entry at or before index. A read barrier needs to wait only for that entry, because
-// later ones, such as no-ops, change no state. Waiting for them would also be slow: the leader sends no commit notice for them (notice.go),
+// later ones, such as no-ops, change no state. Waiting for them would also be slow: the leader sends no commit notice for them,
 // so followers apply them late.
 func (rb *readBarrier) lastChange(index uint64) uint64 {
 	var e raft.Log

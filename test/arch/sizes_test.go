@@ -59,7 +59,7 @@ var linesPerPackage = ceilings{6000, map[string]int{
 	"cluster/group":                  7230,
 	"cluster/internal/streamarchive": 6350,
 	"cluster/log":                    8413,
-	"cluster/meta":                   10787,
+	"cluster/meta":                   10700,
 	"cluster/peer":                   7387,
 	"cmd/config":                     6990,
 	"cmd/ctl":                        16019,

@@ -1,4 +1,5 @@
-package meta
+// Package notice tells the followers of the meta group about commits.
+package notice
 
 import (
 	"context"
@@ -18,7 +19,7 @@ const (
 	noticePause    = 2 * time.Millisecond
 )
 
-// notifier tells followers immediately that an entry is committed. All nodes then see a declaration one round trip after its commit,
+// Notifier tells followers immediately that an entry is committed. All nodes then see a declaration one round trip after its commit,
 // instead of after CommitTimeout.
 //
 // The notice for entry E is an empty AppendEntries request in E's term, with E as both the previous entry and LeaderCommit. This is safe,
@@ -31,7 +32,7 @@ const (
 //     hashicorp/raft does not cap the commit index at the last matched entry. However, the peer transport does
 //     cap it (commitCompared), and a notice's LeaderCommit never exceeds E.
 //   - The notice appends nothing, so the leader's matchIndex and nextIndex stay correct.
-type notifier struct {
+type Notifier struct {
 	self raft.ServerID
 	wake chan struct{}
 
@@ -39,12 +40,13 @@ type notifier struct {
 	index, term uint64 // the last entry that this node appended and applied
 }
 
-func newNotifier(self string) *notifier {
-	return &notifier{self: raft.ServerID(self), wake: make(chan struct{}, 1)}
+// New returns the Notifier of the node with the given ServerID.
+func New(self string) *Notifier {
+	return &Notifier{self: raft.ServerID(self), wake: make(chan struct{}, 1)}
 }
 
-// committed runs before each committed entry is applied. If this node appended the entry, it schedules a commit notice to all followers.
-func (n *notifier) committed(e *pb.MetaEntry, index, term uint64) {
+// Committed runs before each committed entry is applied. If this node appended the entry, it schedules a commit notice to all followers.
+func (n *Notifier) Committed(e *pb.MetaEntry, index, term uint64) {
 	if e.GetProposer() != string(n.self) {
 		return
 	}
@@ -54,13 +56,14 @@ func (n *notifier) committed(e *pb.MetaEntry, index, term uint64) {
 	wait.Signal(n.wake)
 }
 
-func (n *notifier) last() (index, term uint64) {
+func (n *Notifier) last() (index, term uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.index, n.term
 }
 
-func (n *notifier) run(ctx context.Context, r *raft.Raft, trans transport.Complete) {
+// Run sends the notices until ctx ends.
+func (n *Notifier) Run(ctx context.Context, r *raft.Raft, trans transport.Complete) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	followers := make(map[raft.ServerID]chan struct{}) // wake channels of the sender goroutines, one per current or former member
@@ -88,7 +91,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans transport.Comple
 }
 
 // send tells one follower of each new commit. If several commits are pending, it reports only the latest.
-func (n *notifier) send(ctx context.Context, wake <-chan struct{}, t transport.Complete, to raft.Server) {
+func (n *Notifier) send(ctx context.Context, wake <-chan struct{}, t transport.Complete, to raft.Server) {
 	var trans raft.Transport = t
 	if stream := t.CommitStream(to.ID); stream != nil {
 		trans = streamingTransport{t, stream}
@@ -115,7 +118,7 @@ func (t streamingTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress,
 
 // notify tells a follower of the latest commit, and returns false if a retry may help. If all attempts fail, the follower learns of the
 // commit from Raft, after CommitTimeout.
-func (n *notifier) notify(trans raft.Transport, to raft.Server) bool {
+func (n *Notifier) notify(trans raft.Transport, to raft.Server) bool {
 	index, term := n.last()
 	self := raft.ServerAddress(n.self)
 	req := &raft.AppendEntriesRequest{
