@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"net"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,6 +33,9 @@ func (m *Membership) listen(ctx, streams context.Context, logger *log.Logger) (m
 		bound: bound, advertised: advertised, dial: m.dialer(streams), logger: logger,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), end: sync.OnceFunc(func() { close(ended) }),
 	}
+	if host, _, _ := net.SplitHostPort(m.cfg.BindAddr); host != "" && bound.IP() == netip.IPv4Unspecified() {
+		t.family = "4"
+	}
 	// TCP and UDP must use the same port. If the kernel picks the TCP port, the same UDP port may be taken, so allow retries.
 	attempts := 1
 	if port == 0 {
@@ -45,7 +49,7 @@ func (m *Membership) listen(ctx, streams context.Context, logger *log.Logger) (m
 	if err != nil {
 		return nil, fmt.Errorf("listen for gossip on %s: %w", m.cfg.BindAddr, err)
 	}
-	t.advertisedPort = cmp.Or(advertisedPort, t.open.Load().GetAutoBindPort())
+	t.advertisedPort = cmp.Or(advertisedPort, t.open.Load().port)
 	m.sockets.Store(t)
 	if name := advertised.Name(); name != "" {
 		m.table.update(func(self *Member) { self.seed = net.JoinHostPort(name, strconv.Itoa(t.advertisedPort)) })
@@ -87,8 +91,7 @@ func (c *boundConn) Close() error {
 	return c.Conn.Close()
 }
 
-// bindAddr parses BindAddr and resolves its host name. Given a name instead of an IP address, memberlist would silently listen on all
-// interfaces.
+// bindAddr parses BindAddr and resolves its host name.
 func (m *Membership) bindAddr(ctx context.Context) (*hostaddr.Host, int, error) {
 	host, portText, err := net.SplitHostPort(m.cfg.BindAddr)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -173,5 +174,56 @@ func BenchmarkIdle(b *testing.B) {
 		<-time.After(window)
 		used := testkit.CPUTime(b) - from
 		b.ReportMetric(100*float64(used)/float64(window)/3, "%core/member")
+	}
+}
+
+func TestAnIPv4AddressOpensNoIPv6Socket(t *testing.T) {
+	ln, err := net.Listen("tcp6", "[::1]:0")
+	if err != nil {
+		t.Skipf("this machine has no IPv6 on loopback: %v", err)
+	}
+	ln.Close()
+	for host, wantIPv6 := range map[string]bool{"0.0.0.0": false, "": true, "::": true} {
+		m, err := New(Config{
+			Name: "alpha", Incarnation: incarnation('a'), Epoch: 1, Key: testKey, Logger: slog.New(slog.DiscardHandler),
+			BindAddr: net.JoinHostPort(host, "0"), AdvertiseAddr: "127.0.0.1", PeerAddr: "127.0.0.1:1",
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stop := run(t, m)
+		<-m.Started()
+		_, port, _ := net.SplitHostPort(m.table.me().GossipAddr)
+		for ip, want := range map[string]bool{"127.0.0.1": true, "::1": wantIPv6} {
+			addr := net.JoinHostPort(ip, port)
+			stream, tcpErr := net.Listen("tcp", addr)
+			if tcpErr == nil {
+				stream.Close()
+			}
+			packets, udpErr := net.ListenPacket("udp", addr)
+			if udpErr == nil {
+				packets.Close()
+			}
+			if errors.Is(tcpErr, syscall.EADDRINUSE) != want || errors.Is(udpErr, syscall.EADDRINUSE) != want {
+				t.Errorf("with gossip on %q, %s should be in use: %v; TCP: %v; UDP: %v", host, addr, want, tcpErr, udpErr)
+			}
+		}
+		stop()
+	}
+}
+
+func TestAnEmptyPacketIsSkipped(t *testing.T) {
+	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer udp.Close()
+	for _, text := range []string{"", "x"} {
+		if _, err := udp.WriteTo([]byte(text), udp.LocalAddr()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if packet, err := (&socketPair{udp: udp}).readPacket(make([]byte, maxPacketBytes)); err != nil || string(packet.Buf) != "x" {
+		t.Errorf("read %+v, %v", packet, err)
 	}
 }

@@ -13,7 +13,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/hostaddr"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // socketTransport is the memberlist.Transport on real sockets. It reopens them when their address changes. Its TCP connections are closed
@@ -21,6 +23,7 @@ import (
 type socketTransport struct {
 	bound, advertised *hostaddr.Host // may be the same
 	advertisedPort    int
+	family            string // "4" if the address is 0.0.0.0, and otherwise empty
 	dial              dialFunc
 	logger            *log.Logger
 
@@ -30,43 +33,74 @@ type socketTransport struct {
 	open    atomic.Pointer[socketPair]
 }
 
-// socketPair is a UDP socket and a TCP listener at one address.
+// socketPair is a UDP socket and a TCP listener at one address. memberlist's own sockets would accept IPv6 on 0.0.0.0.
 type socketPair struct {
-	*memberlist.NetTransport
-	ip    netip.Addr
-	close func() error
+	tcp  *net.TCPListener
+	udp  *net.UDPConn
+	ip   netip.Addr
+	port int
+	stop func() // ends the readers
 }
+
+const (
+	maxPacketBytes = 64 << 10
+	// receiveBufferBytes lets the kernel hold a burst of packets.
+	receiveBufferBytes = 2 << 20
+)
 
 // bind opens sockets at the current address, and then closes the previous ones.
-func (t *socketTransport) bind(port int) error {
-	ip := t.bound.IP()
-	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{ip.String()}, BindPort: port, Logger: t.logger})
-	if err != nil {
+func (t *socketTransport) bind(port int) (err error) {
+	s := &socketPair{ip: t.bound.IP()}
+	if s.tcp, err = net.ListenTCP("tcp"+t.family, &net.TCPAddr{IP: s.ip.AsSlice(), Zone: s.ip.Zone(), Port: port}); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	go admit(sockets.StreamCh(), t.streams, ctx.Done())
-	go forwardPackets(sockets.PacketCh(), t.packets, ctx.Done())
-	previous := t.open.Swap(&socketPair{NetTransport: sockets, ip: ip, close: func() error {
-		defer cancel() // keep receiving until Shutdown returns, because it waits for pending input to be received
-		return sockets.Shutdown()
-	}})
-	if previous == nil {
-		return nil
+	s.port = s.tcp.Addr().(*net.TCPAddr).Port
+	if s.udp, err = net.ListenUDP("udp"+t.family, &net.UDPAddr{IP: s.ip.AsSlice(), Zone: s.ip.Zone(), Port: s.port}); err != nil {
+		return errors.Join(err, s.tcp.Close())
 	}
-	return previous.close()
+	if err := s.udp.SetReadBuffer(receiveBufferBytes); err != nil {
+		t.logger.Printf("[WARN] memberlist: cannot enlarge the receive buffer for gossip: %v", err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	accepted, buf := make(chan net.Conn), make([]byte, maxPacketBytes)
+	go admit(accepted, t.streams, ctx.Done())
+	go receive(ctx, t.logger, accepted, s.tcp.Accept, func(conn net.Conn) { conn.Close() })
+	go receive(ctx, t.logger, t.packets, func() (*memberlist.Packet, error) { return s.readPacket(buf) }, func(*memberlist.Packet) {})
+	s.stop = stop
+	if previous := t.open.Swap(s); previous != nil {
+		return previous.close()
+	}
+	return nil
 }
 
-func forwardPackets(in <-chan *memberlist.Packet, out chan<- *memberlist.Packet, done <-chan struct{}) {
+// readPacket skips empty packets, which memberlist cannot handle.
+func (s *socketPair) readPacket(buf []byte) (*memberlist.Packet, error) {
 	for {
-		select {
-		case packet := <-in:
+		if n, from, err := s.udp.ReadFrom(buf); n > 0 || err != nil {
+			return &memberlist.Packet{Buf: slices.Clone(buf[:n]), From: from, Timestamp: time.Now()}, err
+		}
+	}
+}
+
+func (s *socketPair) close() error {
+	s.stop()
+	return errors.Join(s.tcp.Close(), s.udp.Close())
+}
+
+// receive passes on what next returns, until ctx ends.
+func receive[T any](ctx context.Context, logger *log.Logger, out chan<- T, next func() (T, error), discard func(T)) {
+	retry := backoff.Exponential{First: 5 * time.Millisecond, Limit: time.Second}
+	for ctx.Err() == nil {
+		if received, err := next(); err == nil {
+			retry.Reset()
 			select {
-			case out <- packet:
-			case <-done:
+			case out <- received:
+			case <-ctx.Done():
+				discard(received)
 			}
-		case <-done:
-			return
+		} else if ctx.Err() == nil {
+			logger.Printf("[ERR] memberlist: cannot receive gossip: %v", err)
+			wait.Sleep(ctx, retry.Next())
 		}
 	}
 }
@@ -81,7 +115,7 @@ func (t *socketTransport) follow(ctx context.Context) (errs error) {
 		errs = errors.Join(errs, host.Check(ctx))
 	}
 	if open := t.open.Load(); open.ip != t.bound.IP() {
-		if err := t.bind(open.GetAutoBindPort()); err != nil {
+		if err := t.bind(open.port); err != nil {
 			return fmt.Errorf("listen for gossip on %s: %w", t.bound.IP(), err)
 		}
 	}
@@ -98,7 +132,11 @@ func (t *socketTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 
 // WriteTo implements memberlist.Transport.
 func (t *socketTransport) WriteTo(b []byte, addr string) (time.Time, error) {
-	return t.open.Load().WriteTo(b, addr)
+	to, err := net.ResolveUDPAddr("udp", addr)
+	if err == nil {
+		_, err = t.open.Load().udp.WriteTo(b, to)
+	}
+	return time.Now(), err
 }
 
 // DialTimeout implements memberlist.Transport.

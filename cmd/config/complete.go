@@ -6,7 +6,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/pattern"
@@ -49,9 +48,6 @@ func (s *Settings) complete(from conf.Sources) error {
 	s.deriveDefault("peer", host+":7947")
 	if err := s.completeDistribution(); err != nil {
 		return err
-	}
-	if strings.HasPrefix(c.Gossip, "0.0.0.0:") { // memberlist opens these sockets, and has no option for the family
-		s.warn("%s: the gossip port accepts IPv6 too, although its address is 0.0.0.0; to prevent that, use one of the machine's addresses", s.row("gossip").source)
 	}
 	s.setLogPath()
 	if err := s.completeTokens(from); err != nil {

@@ -55,7 +55,7 @@ func TestIPv4AddressSurvivesOtherSettings(t *testing.T) {
 	}
 	for secret, want := range map[string]string{"0123456789abcdef": "0.0.0.0:7947", "": "127.0.0.1:7947"} {
 		s, err := with("distribution.listener.interface = 0.0.0.0").load("--secret=" + secret)
-		if err != nil || s.Node.Peer != want || hasWarning(s, "the gossip port accepts IPv6") != (secret != "") || hasWarning(s, "does not apply") {
+		if err != nil || s.Node.Peer != want || s.Node.Gossip != strings.Replace(want, "7947", "7946", 1) || hasWarning(s, "does not apply") {
 			t.Errorf("secret %q: peer %q, warnings %q: %v", secret, s.Node.Peer, s.Warnings, err)
 		}
 	}
