@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
@@ -26,6 +28,6 @@ func (b *builder) startBalancing(p *parts) {
 	p.start("replica policies", (&balancing.Grower{Config: b.placing}).Run)
 	p.start("rebalancing", b.spreader.Run)
 	if b.cfg.BalanceQueues {
-		p.start("queue balancing", (&balancing.Balancer{Config: b.placing, Space: b.moves.Space}).Run)
+		p.start("queue balancing", (&balancing.Balancer{Config: b.placing, Space: b.moves.Space, GroupsPerNode: cmp.Or(b.cfg.GroupsPerNode, 4)}).Run)
 	}
 }

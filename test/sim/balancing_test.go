@@ -81,9 +81,22 @@ func TestBalancingSpreadsASkewedLoadOverOldAndNewNodesAndThenRests(t *testing.T)
 
 // A slow network saturates the group, although no goroutine is busy.
 func TestAQuietQueueLeavesAGroupThatAnImportSaturates(t *testing.T) {
+	t.Run("the default replica count", func(t *testing.T) { checkEvacuation(t, 3) })
+	t.Run("a count that has only one group", func(t *testing.T) { checkEvacuation(t, 2) })
+}
+
+// declareWithReplicas declares the queues q0, q1 and so on through the first node.
+func declareWithReplicas(c *Cluster, count int, replicas int32) {
+	client := c.Connect("declarer", c.Machines[0])
+	for i := range count {
+		client.Must(&wire.QueueDeclare{Queue: fmt.Sprint("q", i), Durable: true, Arguments: wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": replicas}})
+	}
+}
+
+func checkEvacuation(t *testing.T, replicas int32) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		const commit = 500 * time.Millisecond
-		declareThrough(c, c.Machines[0], "q", 3) // the import, a quiet queue and an idle one
+		declareWithReplicas(c, 3, replicas) // the import, a quiet queue and an idle one
 		before, _ := groupsOfQueues(c)
 		defer c.delayClass(c.linksFrom(0), appends, commit)()
 		bulk, quiet, sent := c.Publisher("import", c.Machines[0]), c.Publisher("client", c.Machines[0]), 0

@@ -29,6 +29,13 @@ func TestALargeBacklogLeavesItsNeighbor(t *testing.T) {
 	}, withoutFollowers(true))
 }
 
+func TestALargeBacklogLeavesTheOnlyGroupOfItsReplicaCount(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		declareWithReplicas(c, 2, 1)
+		checkSeparation(t, c, "q0", "q1", "q0")
+	})
+}
+
 // In a cluster that has spread its queues, every group has one.
 func TestANeighborLeavesALargeBacklogIfNoGroupIsFree(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {

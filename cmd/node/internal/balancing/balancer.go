@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/cmd/node/internal/balancing/plan"
 	"github.com/warrenmq/warren/cmd/node/internal/queuemove"
+	"github.com/warrenmq/warren/cmd/node/internal/replicacount"
 	"github.com/warrenmq/warren/internal/wait"
 	"github.com/warrenmq/warren/internal/xslices"
 )
@@ -26,7 +27,8 @@ const (
 // Balancer moves queues off busy groups and nodes, one at a time. It acts only while its node leads the meta group.
 type Balancer struct {
 	Config
-	Space queuemove.Space
+	Space         queuemove.Space
+	GroupsPerNode int // for each replica count
 
 	history []map[uint64]Load // the newest sample is last
 	tried   map[queue.ID]time.Time
@@ -70,6 +72,7 @@ func (b *Balancer) next(ctx context.Context, groups []plan.Group) (plan.Move, bo
 	for measured := make(map[queue.ID]bool); ; {
 		move, ok := plan.Next(groups)
 		if !ok {
+			groups = plan.WithNewGroups(groups)
 			if move, ok = plan.Separate(groups); ok {
 				return move, true
 			}
@@ -91,8 +94,8 @@ func (b *Balancer) next(ctx context.Context, groups []plan.Group) (plan.Move, bo
 // imbalance of a restart or of maintenance ends by itself.
 func (b *Balancer) groups() (groups []plan.Group) {
 	unknown := make(map[string]bool) // the nodes that may be busier than their measured groups show
-	inUse := b.Meta.GroupsInUse()
-	for _, info := range b.Meta.Groups() {
+	all, inUse := b.Meta.Groups(), b.Meta.GroupsInUse()
+	for _, info := range all {
 		used := slices.ContainsFunc(inUse, func(g meta.GroupInfo) bool { return g.ID == info.ID })
 		g, covered, loads := b.describe(info), 0, make(map[queue.ID]float64)
 		for _, sample := range b.history {
@@ -114,6 +117,7 @@ func (b *Balancer) groups() (groups []plan.Group) {
 		}
 		if covered == samples {
 			g.Queues = b.queues(info.ID, loads)
+			g.Extends = len(info.Target) <= info.Size && len(replicacount.LedBy(all, info.Preferred, info.Size)) < b.GroupsPerNode
 			b.addNeighbors(&g)
 			groups = append(groups, g)
 		} else if used {

@@ -54,7 +54,7 @@ type Config struct {
 	Led func() []uint64
 	// Fit reports whether a node runs, and is not slow, being removed or unable to lead.
 	Fit func(serverID string) bool
-	// Start begins the move of a queue to a group.
+	// Start is queuemove.Admin.Start.
 	Start func(ctx context.Context, id queue.ID, group uint64, reason string, pinned bool) error
 	// QueuesPerGroup is the number of queues at which a group is full. 0 turns packing off.
 	QueuesPerGroup int

@@ -54,15 +54,17 @@ type Admin struct {
 	Space Space
 }
 
-// Start moves a queue to the given group, and does not wait for the move. It never lowers the queue's replica count. A refusal is a
-// *topology.Error.
+// Start moves a queue to the given group, and does not wait for the move. If to is 0, it creates a group with the leader and size of the
+// queue's own. It never lowers the queue's replica count. A refusal is a *topology.Error.
 func (a *Admin) Start(ctx context.Context, id queue.ID, to uint64, reason string, pinned bool) error {
 	p, err := a.inspect(ctx, func(t *topology.Topology) *topology.Queue { return t.QueueByID(id) })
 	if err != nil {
 		return err
 	}
 	var exists bool
-	if p.to, exists = p.group(to); !exists {
+	if to == 0 {
+		p.to = a.newGroup(p.from.Preferred, p.from.Size)
+	} else if p.to, exists = p.group(to); !exists {
 		return p.refuse("queue group %d does not exist", to)
 	}
 	if err := cmp.Or(a.checkLeader(p, p.node(p.to.Preferred)), p.checkCount(0)); err != nil {
@@ -71,7 +73,10 @@ func (a *Admin) Start(ctx context.Context, id queue.ID, to uint64, reason string
 	if err := a.checkGroups(ctx, p); err != nil {
 		return err
 	}
-	_, err = a.Meta.Apply(ctx, topology.BeginMove{ID: id, From: p.from.ID, To: to, Pinned: pinned, Reason: reason, Floor: a.floor()})
+	if err := a.ensureTarget(ctx, p); err != nil {
+		return err
+	}
+	_, err = a.Meta.Apply(ctx, topology.BeginMove{ID: id, From: p.from.ID, To: p.to.ID, Pinned: pinned, Reason: reason, Floor: a.floor()})
 	return err
 }
 
@@ -173,8 +178,7 @@ func (a *Admin) choose(p *proposal, node meta.Node, r moveplan.Request) error {
 	}
 	candidates := slices.DeleteFunc(slices.Clone(p.groups), unsuitable)
 	if len(candidates) == 0 {
-		set := a.Meta.PlaceGroup(node.ID, count)
-		p.to = meta.GroupInfo{Preferred: node.ID, Size: count, Replicas: set, Target: set}
+		p.to = a.newGroup(node.ID, count)
 		return nil
 	}
 	preferred := p.from.ID
@@ -194,6 +198,12 @@ func (a *Admin) choose(p *proposal, node meta.Node, r moveplan.Request) error {
 			cmp.Compare(x.ID, y.ID))
 	})
 	return nil
+}
+
+// newGroup describes a group that ensureTarget must create.
+func (a *Admin) newGroup(leader string, size int) meta.GroupInfo {
+	set := a.Meta.PlaceGroup(leader, size)
+	return meta.GroupInfo{Preferred: leader, Size: size, Replicas: set, Target: set}
 }
 
 type occupancy struct{ all, pinned int }
@@ -223,10 +233,8 @@ func (a *Admin) occupants(groups []meta.GroupInfo) map[uint64]occupancy {
 
 // begin starts a move that has passed the checks, and updates p with the outcome.
 func (a *Admin) begin(ctx context.Context, p *proposal) error {
-	if p.to.ID == 0 {
-		if err := a.createTarget(ctx, p); err != nil {
-			return err
-		}
+	if err := a.ensureTarget(ctx, p); err != nil {
+		return err
 	}
 	// Without this, the balancing of leaders could give the whole group to another node.
 	if err := a.Meta.Lead(ctx, p.to.ID, p.node(p.to.Preferred).Name); err != nil {
@@ -239,7 +247,10 @@ func (a *Admin) begin(ctx context.Context, p *proposal) error {
 	return err
 }
 
-func (a *Admin) createTarget(ctx context.Context, p *proposal) error {
+func (a *Admin) ensureTarget(ctx context.Context, p *proposal) error {
+	if p.to.ID != 0 {
+		return nil
+	}
 	known := replicacount.LedBy(p.groups, p.to.Preferred, p.to.Size)
 	if err := a.Meta.AddGroup(ctx, p.to.Replicas, p.to.Size, len(known)); err != nil {
 		return err

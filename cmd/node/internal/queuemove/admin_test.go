@@ -41,7 +41,7 @@ func TestMovesCreateAtMostTwoGroupsForEachNodeAndSize(t *testing.T) {
 		r := moveplan.Request{Node: table.nodes[rng.IntN(3)], Replicas: rng.IntN(4), Separate: rng.IntN(2) == 0}
 		err := a.choose(p, meta.Node{ID: r.Node}, r)
 		if err == nil && p.to.ID == 0 {
-			err = a.createTarget(t.Context(), p)
+			err = a.ensureTarget(t.Context(), p)
 		}
 		if err != nil {
 			t.Fatalf("%+v: %v", r, err)

@@ -42,6 +42,7 @@ type Group struct {
 	Pinned    bool // an operator has chosen the leader, so the queues stay on its node
 	Closed    bool // the group cannot take a queue now
 	Reserved  bool // see topology.Topology.Reserved
+	Extends   bool // its node may lead another group like it
 	Count     int  // all of its queues, including those that Queues leaves out
 	Queues    []Queue
 	Burdens   []Move // the queues that burden others, without targets; a queue that must stay has no reason
@@ -71,7 +72,7 @@ type Queue struct {
 // Move sends a queue to another group.
 type Move struct {
 	Queue  queue.ID
-	To     uint64
+	To     uint64 // 0 for a new group like the queue's own
 	Reason string
 }
 

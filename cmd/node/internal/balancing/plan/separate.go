@@ -44,6 +44,18 @@ func Separate(groups []Group) (Move, bool) {
 	return Move{}, false
 }
 
+// WithNewGroups adds an empty group with ID 0 for each group that its node may extend. Only a replica count other than the default has
+// room, and there the empty groups are removed before the balancer has measured them.
+func WithNewGroups(groups []Group) []Group {
+	all := slices.Clone(groups)
+	for _, g := range groups {
+		if g.Extends {
+			all = append(all, Group{Node: g.Node, Replicas: g.Replicas, Closed: g.Closed})
+		}
+	}
+	return all
+}
+
 // canRelieve reports whether g is a calm place for the small queues of another group.
 func (g *Group) canRelieve(from *Group) bool {
 	return g.Node == from.Node && g.Replicas == from.Replicas && !g.Closed && g.MostBacklogged < Quiet && g.High <= roomyGroup && len(g.Burdens) == 0

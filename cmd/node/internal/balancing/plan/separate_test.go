@@ -57,3 +57,22 @@ func TestNeighborsLeaveABurdenThatHasNowhereToGo(t *testing.T) {
 		}
 	}
 }
+
+func TestANewGroupRelievesAGroupThatIsTheOnlyOneOfItsSize(t *testing.T) {
+	only := Group{ID: 1, Node: "a", Replicas: Replicas{5, 5}, Count: 20, Burdens: []Move{{Queue: 9, Reason: "large"}}, Neighbor: 5, Extends: true}
+	stays, full, closed := only, only, only
+	stays.Burdens, full.Extends, closed.Closed = []Move{{Queue: 9}}, false, true
+	for name, c := range map[string]struct {
+		groups []Group
+		want   Move
+	}{
+		"the burden moves":       {[]Group{only}, Move{Queue: 9}},
+		"the burden must stay":   {[]Group{stays}, Move{Queue: 5}},
+		"the node has no room":   {[]Group{full, {ID: 2, Node: "b", Replicas: only.Replicas, Extends: true}}, Move{}},
+		"one of its nodes fails": {[]Group{closed}, Move{}},
+	} {
+		if move, ok := Separate(WithNewGroups(c.groups)); ok != (c.want.Queue != 0) || move.Queue != c.want.Queue || move.To != 0 {
+			t.Errorf("%s: the move is %+v", name, move)
+		}
+	}
+}
