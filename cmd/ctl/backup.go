@@ -93,9 +93,7 @@ func backupCommand() *command {
 			if err != nil {
 				c.out.warn("cannot check whether the new primary has unreadable messages; run doctor there before you replace this cluster's data")
 			}
-			for _, text := range append(preview.Warnings, preview.Losses...) {
-				c.out.warn("in a fail-back with this backup, " + text)
-			}
+			warnEach(c.out.warn, prefixed("in a fail-back with this backup, ", append(preview.Warnings, preview.Losses...)))
 			return nil
 		},
 	}

@@ -35,11 +35,11 @@ func (t *Tool) newCall(ctx context.Context, cmd *command, changed func(flag stri
 	}
 }
 
-// announce prints a banner that names the node, and returns the name.
-func (c *call) announce(format string) (string, error) {
+// announce prints a banner whose last operand is the node's name, and returns the name.
+func (c *call) announce(format string, args ...any) (string, error) {
 	name, err := c.node.name()
 	if err == nil {
-		c.out.banner(format, name)
+		c.out.banner(format, append(args, name)...)
 	}
 	return name, err
 }

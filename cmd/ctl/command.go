@@ -84,8 +84,8 @@ func (t *Tool) commands() []*command {
 // allCommands returns the commands of every tool.
 func allCommands() []*command {
 	return slices.Concat(
-		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), traceCommands(), policyCommands(), limitCommands(), parameterCommands(),
-		queueCommands(), connectionCommands(), liveCommands(), nodeCommands(),
+		helpCommands(), userCommands(), permissionCommands(), topicPermissionCommands(), vhostCommands(), traceCommands(), policyCommands(),
+		limitCommands(), parameterCommands(), queueCommands(), connectionCommands(), liveCommands(), nodeCommands(),
 		memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(),
 		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),

@@ -143,12 +143,8 @@ func reportImport(c *call, response []byte, err error) error {
 	if json.Unmarshal(response, &report) != nil { // older nodes and proxies send no report
 		return c.succeeded(err)
 	}
-	for _, line := range noteLines(report.Warnings, report.WarningCount) {
-		c.out.warn(line)
-	}
-	for _, line := range noteLines(report.Skipped, report.SkippedCount) {
-		c.out.warn("skipped " + line)
-	}
+	warnEach(c.out.warn, noteLines(report.Warnings, report.WarningCount))
+	warnEach(c.out.warn, prefixed("skipped ", noteLines(report.Skipped, report.SkippedCount)))
 	if err == nil || report.FailedCount == 0 {
 		return c.succeeded(err)
 	}

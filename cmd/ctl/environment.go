@@ -135,21 +135,17 @@ func runReport(c *call) error {
 	all := allCommands()
 	all[slices.IndexFunc(all, func(cmd *command) bool { return cmd.name() == "list_parameters" })] = listParameters(valueWithoutSecrets)
 	show := func(name string) error {
-		for _, cmd := range all {
-			if cmd.name() != name {
-				continue
-			}
-			var args []string
-			if cmd.maxArgs < 0 {
-				args = cmd.columns
-			}
-			one := *c
-			one.command, one.out.format = cmd, cmd.format
-			if err := cmd.run(&one, args); err != nil && !isNotFound(err) {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			fmt.Fprintln(c.out.stdout)
+		cmd := xslices.Find(all, func(cmd *command) bool { return cmd.name() == name })
+		var args []string
+		if cmd.maxArgs < 0 {
+			args = cmd.columns
 		}
+		one := *c
+		one.command, one.out.format = cmd, cmd.format
+		if err := cmd.run(&one, args); err != nil && !isNotFound(err) {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		fmt.Fprintln(c.out.stdout)
 		return nil
 	}
 	for _, name := range []string{"status", "cluster_status", "environment", "list_connections", "list_channels"} {

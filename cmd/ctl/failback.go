@@ -45,18 +45,14 @@ func failback(c *call, request standby.FailbackRequest, yes bool) error {
 		return printFailback(c, preview, "This cluster is already the standby of "+peerOf(preview.Status)+". Nothing was changed.")
 	}
 	warn, plan := distinct(c.out.warn), "Would bring "+describeFailback(preview)+", and then replace this cluster's data with a new copy."
-	for _, text := range preview.Warnings {
-		warn(text)
-	}
+	warnEach(warn, preview.Warnings)
 	if text := missingConsent(preview, request); text != "" {
 		if c.dryRun {
 			text = plan + describeDifferences(preview.Differences) + "\n" + text
 		}
 		return remedy.With(&failure{code: exitUnavailable, text: text, json: failbackJSON{"error", text, c.dryRun, preview}}, preview.WithConsent())
 	}
-	for _, text := range preview.Losses {
-		warn(text)
-	}
+	warnEach(warn, preview.Losses)
 	if preview.WholeQueues {
 		warn("the new primary cannot tell which messages it has, so whole queues are appended, which duplicates messages")
 	}
@@ -78,9 +74,7 @@ func failback(c *call, request standby.FailbackRequest, yes bool) error {
 	} else if err != nil {
 		return err
 	}
-	for _, text := range append(done.Warnings, done.Losses...) {
-		warn(text)
-	}
+	warnEach(warn, append(done.Warnings, done.Losses...))
 	return printFailback(c, done, "Brought "+describeFailback(done)+"."+describeDifferences(done.Differences)+
 		"\nThis cluster is now the standby. When standby_status shows the state following, switchover makes it the primary again.")
 }

@@ -17,27 +17,18 @@ import (
 
 // jsonRows returns a JSON array with one row per line, keeping the column order.
 func jsonRows(columns []string, rows []row) (string, error) {
-	var b strings.Builder
-	b.WriteString("[\n")
+	objects, fields := make([]string, len(rows)), make([]string, len(columns))
 	for i, r := range rows {
-		if i > 0 {
-			b.WriteByte(',')
-		}
-		b.WriteByte('{')
 		for j, column := range columns {
-			if j > 0 {
-				b.WriteByte(',')
-			}
 			value, err := encode(r[column])
 			if err != nil {
 				return "", err
 			}
-			fmt.Fprintf(&b, "%q:%s", column, value)
+			fields[j] = fmt.Sprintf("%q:%s", column, value)
 		}
-		b.WriteString("}\n")
+		objects[i] = "{" + strings.Join(fields, ",") + "}\n"
 	}
-	b.WriteString("]\n")
-	return b.String(), nil
+	return "[\n" + strings.Join(objects, ",") + "]\n", nil
 }
 
 // encode marshals JSON without escaping <, > and &.
@@ -54,13 +45,8 @@ func encode(v any) ([]byte, error) {
 func csvRows(columns []string, rows []row) string {
 	var b strings.Builder
 	line := func(cells []string) {
-		for i, text := range cells {
-			if i > 0 {
-				b.WriteByte(',')
-			}
-			b.WriteString(`"` + strings.ReplaceAll(withoutFormula(text), `"`, `""`) + `"`)
-		}
-		b.WriteByte('\n')
+		quoted := xslices.Map(cells, func(text string) string { return `"` + strings.ReplaceAll(withoutFormula(text), `"`, `""`) + `"` })
+		b.WriteString(strings.Join(quoted, ",") + "\n")
 	}
 	if len(rows) > 0 {
 		line(columns)

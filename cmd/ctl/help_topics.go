@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/internal/xslices"
@@ -83,9 +82,5 @@ func (t *Tool) topicPage(name string) string {
 	if name == allTopics {
 		return t.overview() + "\n"
 	}
-	i := slices.IndexFunc(topics, func(t topic) bool { return t.name == name })
-	if i < 0 {
-		return ""
-	}
-	return t.list(topics[i].sections, true)
+	return t.list(xslices.Find(topics, func(t topic) bool { return t.name == name }).sections, true)
 }

@@ -211,9 +211,7 @@ func startApp(c *call) error {
 		return revive(c)
 	}
 	c.out.warn("the configuration has changed, so the node restarts and loses its non-durable queues that are not replicated")
-	for _, w := range reload.Warnings {
-		c.out.warn(w)
-	}
+	warnEach(c.out.warn, reload.Warnings)
 	return awaitReload(c)
 }
 

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -164,13 +165,11 @@ func checkPorts(c *call, address string) error {
 	var unreachable []listener
 	dialer := net.Dialer{Timeout: time.Duration(c.timeout * float64(time.Second) / float64(len(list)+1))}
 	for _, l := range list {
-		host := address
-		if host == "" {
-			if host = l.IPAddress; host == "" || net.ParseIP(host).IsUnspecified() {
-				host = "localhost"
-			}
+		host := l.IPAddress
+		if host == "" || net.ParseIP(host).IsUnspecified() {
+			host = "localhost"
 		}
-		conn, err := dialer.DialContext(c.ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(l.Port)))
+		conn, err := dialer.DialContext(c.ctx, "tcp", net.JoinHostPort(cmp.Or(address, host), strconv.Itoa(l.Port)))
 		if err != nil {
 			unreachable = append(unreachable, l)
 			continue
@@ -181,10 +180,7 @@ func checkPorts(c *call, address string) error {
 		return c.out.print(fmt.Sprintf("Successfully connected to ports %s on node %s.", ports(list), name),
 			map[string]any{"result": "ok", "node": name, "listeners": described(list)})
 	}
-	text := "Connection to ports of the following listeners on node " + name + " failed: "
-	for _, l := range unreachable {
-		text += "\n" + l.String()
-	}
+	text := "Connection to ports of the following listeners on node " + name + " failed: \n" + strings.Join(texts(unreachable), "\n")
 	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "node": name, "failures": described(unreachable)}}
 }
 

@@ -64,12 +64,10 @@ func (l listing) get(c *call, args, columns []string) ([]row, error) {
 	var found []row
 	if err := c.node.Get(c.ctx, control.Path(path...)+query, &found); err != nil {
 		switch {
-		case !isMissing(err):
-			return nil, err
 		case slices.Contains(path, c.vhost):
-			return nil, noVHost(c.vhost)
+			err = orMissing(err, noVHost(c.vhost))
 		case path[0] == "users" && len(path) > 1:
-			return nil, noUser(path[1])
+			err = orMissing(err, noUser(path[1]))
 		}
 		return nil, err
 	}

@@ -41,9 +41,7 @@ func memberCommands() []*command {
 			},
 			run: func(c *call, args []string) error {
 				if force || c.dryRun {
-					for _, text := range discard.Node(c.ctx, c.node.Client, args[0], replaced) {
-						c.out.warn(text)
-					}
+					warnEach(c.out.warn, discard.Node(c.ctx, c.node.Client, args[0], replaced))
 				}
 				if replaced {
 					return forgetReplaced(c, args[0], force)

@@ -55,14 +55,10 @@ func (s *selection) flags(f *pflag.FlagSet) {
 }
 
 func (s *selection) words() map[string]string {
-	words := map[string]string{}
-	for name, value := range map[string]string{
+	words := map[string]string{
 		"routing_key": s.key, "header": s.header, "text": s.text, "death_reason": s.reason, "death_queue": s.source, "header_group": s.group,
-	} {
-		if value != "" {
-			words[name] = value
-		}
 	}
+	maps.DeleteFunc(words, func(_, value string) bool { return value == "" })
 	return words
 }
 
@@ -207,11 +203,9 @@ func peekCommand() *command {
 			if err != nil || position < 1 {
 				return misuse("position value must be a positive integer")
 			}
-			name, err := c.node.name()
-			if err != nil {
+			if _, err := c.announce("Peeking at quorum queue %s at position %d on node %s ...", args[0], position); err != nil {
 				return err
 			}
-			c.out.banner("Peeking at quorum queue %s at position %d on node %s ...", args[0], position, name)
 			var found row
 			err = browseMessages(c, args[0], selection{}, position, func(m row) bool {
 				position--

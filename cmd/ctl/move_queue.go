@@ -66,9 +66,7 @@ func moveQueue(c *call, queue string, request moveplan.Request, wait bool) error
 	if err := c.sendOrPreview(request.DryRun, http.MethodPut, movePath(c, queue), request, &plan); err != nil {
 		return moveFailure(c, err, queue)
 	}
-	for _, warning := range plan.Warnings {
-		c.out.warn(warning)
-	}
+	warnEach(c.out.warn, plan.Warnings)
 	target := fmt.Sprintf("queue group %d", plan.To)
 	if plan.To == 0 {
 		target = "a new queue group"

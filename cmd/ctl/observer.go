@@ -62,22 +62,15 @@ func screen(out any) (columns, lines int) {
 
 // redraw returns the terminal output that replaces the previous view with text. It clips the text to prevent wrapping and scrolling.
 func redraw(text string, columns, lines int) string {
-	var b strings.Builder
-	b.WriteString("\x1b[H")
-	for i, line := range strings.Split(strings.TrimSuffix(text, "\n"), "\n") {
-		if i == lines {
-			break
-		}
-		if i > 0 {
-			b.WriteString("\r\n")
-		}
+	const home, clearLine, clearRest = "\x1b[H", "\x1b[K", "\x1b[J"
+	shown := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+	shown = shown[:min(len(shown), lines)]
+	for i, line := range shown {
 		if runes := []rune(line); len(runes) > columns {
-			line = string(runes[:columns])
+			shown[i] = string(runes[:columns])
 		}
-		b.WriteString(line + "\x1b[K")
 	}
-	b.WriteString("\x1b[J")
-	return b.String()
+	return home + strings.Join(shown, clearLine+"\r\n") + clearLine + clearRest
 }
 
 // rate is a recent per-second rate from the API.

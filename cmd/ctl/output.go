@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,6 +12,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // row is one line of a listing, keyed by column name.
@@ -45,6 +48,12 @@ func (p *printer) note(format string, args ...any) {
 
 // warn writes a warning to standard error, even with --quiet.
 func (p *printer) warn(text string) { fmt.Fprintln(p.stderr, "Warning:", printable(text)) }
+
+func warnEach(warn func(text string), warnings []string) {
+	for _, text := range warnings {
+		warn(text)
+	}
+}
 
 // distinct returns a function that passes each text to show once. A command may send many requests that get the same warning.
 func distinct(show func(text string)) func(text string) {
@@ -203,20 +212,15 @@ func (p *printer) showProgress(what string, count func() (int, error), all int) 
 
 // repeat calls draw at every interval, in the background. The returned function stops that and waits for a running call.
 func repeat(interval time.Duration, draw func()) (stop func()) {
-	ended := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
 	var drawing sync.WaitGroup
 	drawing.Go(func() {
-		for tick := time.Tick(interval); ; {
-			select {
-			case <-ended:
-				return
-			case <-tick:
-				draw()
-			}
+		for tick := time.Tick(interval); wait.On(ctx, tick); {
+			draw()
 		}
 	})
 	return func() {
-		close(ended)
+		cancel()
 		drawing.Wait()
 	}
 }

@@ -103,18 +103,12 @@ func warnOfUnsupported(c *call, asked func(name string) bool) {
 	}
 }
 
-func warnOfPlugins(c *call, status plugins.Status) {
-	for _, text := range status.Warnings() {
-		c.out.warn(text)
-	}
-}
-
 func checkPlugins(c *call, names []string) error {
 	state, status, err := readPlugins(c, names)
 	if err != nil {
 		return err
 	}
-	warnOfPlugins(c, status)
+	warnEach(c.out.warn, status.Warnings())
 	active := state.active(status)
 	absent := plugins.Without(names, active)
 	if len(absent) == 0 {
@@ -246,7 +240,7 @@ func listPlugins() *command {
 			if len(found) == 0 && !explicit {
 				warnOfUnsupported(c, matches.MatchString)
 			}
-			warnOfPlugins(c, status)
+			warnEach(c.out.warn, status.Warnings())
 			return showPlugins(c, found, verbose, minimal)
 		},
 	}

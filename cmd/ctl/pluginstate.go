@@ -98,7 +98,7 @@ func (s *pluginState) remoteStatus() (status plugins.Status, err error) {
 func (s *pluginState) change(before plugins.Status, change plugins.Change) (after plugins.Status, err error) {
 	wanted := plugins.Choices{Enabled: before.Explicit, Disabled: before.Disabled}.Apply(change)
 	after = plugins.Status{Explicit: wanted.Enabled, Disabled: wanted.Disabled}
-	warnOfPlugins(s.call, after)
+	warnEach(s.call.out.warn, after.Warnings())
 	affectsProtocols := !slices.Equal(before.Enabled(), after.Enabled())
 	s.strict = s.strict || affectsProtocols
 	switch {

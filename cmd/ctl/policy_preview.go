@@ -58,9 +58,7 @@ func previewPolicy(c *call, path string, body any) (previewed bool, err error) {
 	if err := json.Unmarshal(raw, &p); err != nil {
 		return true, fmt.Errorf("invalid preview from the node: %w", err)
 	}
-	for _, text := range p.Warnings {
-		c.out.warn(text)
-	}
+	warnEach(c.out.warn, p.Warnings)
 	text := p.text(strings.HasSuffix(path, "/preview"))
 	return true, c.printWithNode(text, row{"result": "ok", "dry_run": true, "message": p.Removal.Summary, "preview": raw})
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -114,9 +115,7 @@ func shapeSTOMP(r row, protocol, version string) {
 		r["session_id"] = erlangValue{strconv.Quote(id), id}
 	}
 	for _, column := range columns("ssl_protocol ssl_key_exchange ssl_cipher ssl_hash") {
-		if r[column] == nil {
-			r[column] = undefined
-		}
+		r[column] = cmp.Or(r[column], any(undefined))
 	}
 }
 
@@ -135,9 +134,7 @@ func shapeMQTT(r row, protocol, version string) {
 	if r["will_msg"] == false {
 		r["will_msg"] = undefined
 	}
-	if r["ssl_login_name"] == nil {
-		r["ssl_login_name"] = "none"
-	}
+	r["ssl_login_name"] = cmp.Or(r["ssl_login_name"], "none")
 }
 
 // sessionCommands returns the commands that list the sessions and links of AMQP 1.0 connections.

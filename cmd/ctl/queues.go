@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -181,17 +180,19 @@ func (d *declared) flags(f *pflag.FlagSet) {
 	f.StringVar(&d.arguments, "arguments", "{}", "optional arguments (x-arguments), as a JSON object")
 }
 
-// body builds the request body from the command line and the given extra arguments.
-func (d *declared) body(more map[string]any) (map[string]any, error) {
+// body builds the request body from the command line. Unless queueType is empty, it overrides the argument x-queue-type.
+func (d *declared) body(queueType string) (map[string]any, error) {
 	given, err := parseObject(d.arguments)
 	if err != nil {
 		return nil, err
 	}
-	arguments := make(map[string]any, len(given)+len(more))
+	arguments := make(map[string]any, len(given))
 	for name, value := range given {
 		arguments[name] = value
 	}
-	maps.Copy(arguments, more)
+	if queueType != "" {
+		arguments["x-queue-type"] = queueType
+	}
 	return map[string]any{"durable": !d.transient, "auto_delete": d.autoDelete, "arguments": arguments}, nil
 }
 
@@ -224,11 +225,7 @@ func declareQueue() *command {
 		},
 		run: func(c *call, args []string) error {
 			c.out.banner("Declaring queue '%s' in vhost '%s' ...", args[0], c.vhost)
-			more := map[string]any{}
-			if kind != "" {
-				more["x-queue-type"] = kind
-			}
-			body, err := d.body(more)
+			body, err := d.body(kind)
 			if err != nil {
 				return err
 			}
@@ -253,7 +250,7 @@ func declareExchange() *command {
 		},
 		run: func(c *call, args []string) error {
 			c.out.banner("Declaring exchange '%s' in vhost '%s' ...", args[0], c.vhost)
-			body, err := d.body(nil)
+			body, err := d.body("")
 			if err != nil {
 				return err
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // statusColumns returns the columns of quorum_status.
@@ -66,11 +67,9 @@ func quorumStatus(use string, of programs, short string) *command {
 	cmd := &command{
 		use: use, minArgs: 1, maxArgs: 1, section: replication, tools: of, format: "pretty_table", short: short,
 		run: func(c *call, args []string) error {
-			name, err := c.node.name()
-			if err != nil {
+			if _, err := c.announce("Status of queue %s on node %s ...", args[0]); err != nil {
 				return err
 			}
-			c.out.banner("Status of queue %s on node %s ...", args[0], name)
 			if tracking {
 				return printTrackingStatus(c, args[0])
 			}
@@ -287,11 +286,8 @@ func settledGroups(c *call) (done, all int, err error) {
 	if err != nil || s == nil {
 		return 0, 0, err
 	}
-	for _, g := range s.Groups {
-		have, want := slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target))
-		if slices.Equal(have, want) {
-			done++
-		}
-	}
+	done = xslices.Count(s.Groups, func(g control.Group) bool {
+		return slices.Equal(slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target)))
+	})
 	return done, len(s.Groups), nil
 }

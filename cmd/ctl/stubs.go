@@ -4,18 +4,13 @@ import (
 	"slices"
 )
 
+// unsupported returns the error for an operation that Warren does not support.
+func unsupported(why string) error { return &failure{code: exitUsage, text: why} }
+
 // stubCommands returns stubs for the RabbitMQ commands that do not apply to Warren. Each stub prints one line with the reason and an
 // alternative. The exit code is 0 if the command's goal is already met, and 64 otherwise. As in RabbitMQ, a stub succeeds only if
 // a node runs, because scripts use some of these commands to wait for one.
 func stubCommands() []*command {
-	return append([]*command{evalCommand()}, explainingStubs()...)
-}
-
-// unsupported returns the error for an operation that Warren does not support.
-func unsupported(why string) error { return &failure{code: exitUsage, text: why} }
-
-// explainingStubs returns the stubs that only print an explanation.
-func explainingStubs() []*command {
 	const erlang = "Warren has no Erlang runtime"
 	const sources = "source tracking cannot be changed at runtime; set track_auth_attempt_source and restart the node"
 	const keys = "signing keys cannot be added at runtime; set auth_oauth2.signing_keys or auth_oauth2.jwks_uri"
@@ -42,6 +37,7 @@ func explainingStubs() []*command {
 		}
 	}
 	return []*command{
+		evalCommand(),
 		refused(inCtl, "force_boot", "nodes start without waiting for their peers, and serve queues as soon as a majority is running"),
 		refused(inCtl, "rename_cluster_node <oldnode1> <newnode1> [oldnode2] [newnode2] ...",
 			"nodes cannot be renamed; add a node with the new name, then remove the old node"),

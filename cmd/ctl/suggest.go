@@ -65,10 +65,8 @@ func withVerbs(typed string, names []string) []string {
 			candidates = append(candidates, other+"_"+noun, other+"_"+noun+"s")
 		}
 	}
-	for _, name := range candidates {
-		if slices.Contains(names, name) {
-			return []string{name}
-		}
+	if i := slices.IndexFunc(candidates, func(name string) bool { return slices.Contains(names, name) }); i >= 0 {
+		return []string{candidates[i]}
 	}
 	return nil
 }

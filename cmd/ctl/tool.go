@@ -244,10 +244,8 @@ func takesNext(global *pflag.FlagSet, arg string) bool {
 // pluginCommand returns the parent of the rabbitmq-plugins subcommands.
 func (t *Tool) pluginCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "plugins <command>", Short: "Runs a rabbitmq-plugins command", Args: cobra.NoArgs}
-	for _, c := range allCommands() {
-		if c.tools == inPlugins {
-			cmd.AddCommand(t.cobra(c))
-		}
+	for _, c := range pluginCommands() {
+		cmd.AddCommand(t.cobra(c))
 	}
 	return cmd
 }

@@ -168,17 +168,6 @@ func permissionCommands() []*command {
 			use: "list_user_permissions [--no-table-headers] <username>", short: "Lists a user's permissions in all virtual hosts", section: access, tools: inBoth,
 			minArgs: 1, maxArgs: 1, columns: columns("vhost configure write read"),
 		}),
-		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "topic-permissions"} },
-			banner: bannerFunc("Listing topic permissions for vhost %q ...", itsVHost)}.lists(command{
-			use: "list_topic_permissions [--vhost <vhost>] [--no-table-headers]", short: "Lists the topic permissions in a virtual host", section: access, tools: inBoth,
-			columns: columns("user exchange write read"),
-		}),
-		listing{path: func(_ *call, args []string) []string { return []string{"users", args[0], "topic-permissions"} },
-			headless: true, banner: bannerFunc("Listing topic permissions for user %q ...", itsUser)}.lists(command{
-			use:   "list_user_topic_permissions [--no-table-headers] <username>",
-			short: "Lists a user's topic permissions in all virtual hosts", section: access, tools: inBoth,
-			minArgs: 1, maxArgs: 1, columns: columns("vhost exchange write read"),
-		}),
 		{
 			use: "authenticate_user <username> <password>", minArgs: 1, maxArgs: 2, section: users, tools: inCtl,
 			short: "Checks whether a user can log in with a password",
@@ -226,6 +215,22 @@ func permissionCommands() []*command {
 				return c.succeeded(ignoreNotFound(c, c.node.Delete(c.ctx, control.Path("permissions", c.vhost, args[0]), ""), args[0]))
 			},
 		},
+	}
+}
+
+func topicPermissionCommands() []*command {
+	return []*command{
+		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "topic-permissions"} },
+			banner: bannerFunc("Listing topic permissions for vhost %q ...", itsVHost)}.lists(command{
+			use: "list_topic_permissions [--vhost <vhost>] [--no-table-headers]", short: "Lists the topic permissions in a virtual host", section: access, tools: inBoth,
+			columns: columns("user exchange write read"),
+		}),
+		listing{path: func(_ *call, args []string) []string { return []string{"users", args[0], "topic-permissions"} },
+			headless: true, banner: bannerFunc("Listing topic permissions for user %q ...", itsUser)}.lists(command{
+			use:   "list_user_topic_permissions [--no-table-headers] <username>",
+			short: "Lists a user's topic permissions in all virtual hosts", section: access, tools: inBoth,
+			minArgs: 1, maxArgs: 1, columns: columns("vhost exchange write read"),
+		}),
 		{
 			use: "set_topic_permissions [--vhost <vhost>] <username> <exchange> <write> <read>", minArgs: 4, maxArgs: 4, section: access, tools: inCtl,
 			short: "Sets which routing keys a user can use to publish and bind on a topic exchange",

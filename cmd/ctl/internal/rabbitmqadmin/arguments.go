@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -115,13 +114,11 @@ func (v values) body() ([]byte, error) {
 		if err := json.Unmarshal([]byte(v["arguments"]), &given); err != nil {
 			return nil, usageError(`Argument "arguments" must be a JSON object`)
 		}
-		queueType, err := json.Marshal(v["queue_type"])
-		if err != nil {
-			return nil, err
+		arguments := map[string]any{}
+		for name, value := range given {
+			arguments[name] = value
 		}
-		arguments := map[string]json.RawMessage{}
-		maps.Copy(arguments, given)
-		arguments["x-queue-type"] = queueType
+		arguments["x-queue-type"] = v["queue_type"]
 		object["arguments"] = arguments
 	}
 	return json.Marshal(object)
@@ -135,10 +132,9 @@ func (c *call) request(ctx context.Context, v values) ([]byte, error) {
 	}
 	var body []byte
 	if c.command.method != http.MethodDelete {
-		body, err = v.body()
-	}
-	if err != nil {
-		return nil, err
+		if body, err = v.body(); err != nil {
+			return nil, err
+		}
 	}
 	return c.send(ctx, c.command.method, path, body)
 }
