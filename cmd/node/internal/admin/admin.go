@@ -237,13 +237,10 @@ func (s *Server) end(w http.ResponseWriter) {
 	s.cfg.Halt()
 }
 
-// respond writes the result of an admin command.
+// respond writes the error of an admin command.
 func respond(w http.ResponseWriter, err error) {
 	status := http.StatusInternalServerError
 	switch {
-	case err == nil:
-		w.WriteHeader(http.StatusNoContent)
-		return
 	case errors.Is(err, meta.ErrNotAlone):
 		status = http.StatusConflict
 	case errors.Is(err, reset.ErrServing):

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/cluster/log/stall"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // These flags are sent to peers in the same uint32 as the resource alarm bits (alarm.Kind). Older versions
@@ -54,17 +55,18 @@ func NewFlags(send func(uint32), disk func() stall.State) *Flags {
 func (f *Flags) Record(serverID string, flags uint32) { f.peers.Store(serverID, flags) }
 
 // PeerHas reports whether a peer has announced any of the given flags.
-func (f *Flags) PeerHas(serverID string, flags uint32) bool {
-	announced, ok := f.peers.Load(serverID)
-	return ok && announced.(uint32)&flags != 0
+func (f *Flags) PeerHas(serverID string, flags uint32) bool { return f.ofPeer(serverID)&flags != 0 }
+
+// ofPeer returns a peer's latest flags, or 0 if it has announced none.
+func (f *Flags) ofPeer(serverID string) uint32 {
+	announced, _ := f.peers.Load(serverID)
+	flags, _ := announced.(uint32)
+	return flags
 }
 
 // PeerQuotaClass returns the class of a peer's CPU quota, or 0 if the peer has announced none.
 func (f *Flags) PeerQuotaClass(serverID string) uint32 {
-	if announced, ok := f.peers.Load(serverID); ok {
-		return announced.(uint32) >> quotaShift & quotaMask
-	}
-	return 0
+	return f.ofPeer(serverID) >> quotaShift & quotaMask
 }
 
 // SetWindowLimit announces the number of deduplication IDs that this node can hold for each queue, rounded down by at most 4%. 0 means
@@ -79,13 +81,7 @@ func (f *Flags) SetWindowLimit(ids uint64) {
 
 // WindowLimit returns the lowest limit that this node and the given peers have announced, or 0.
 func (f *Flags) WindowLimit(peers ...string) (ids uint64) {
-	all := []uint32{f.windowLimit.Load()}
-	for _, id := range peers {
-		if announced, ok := f.peers.Load(id); ok {
-			all = append(all, announced.(uint32))
-		}
-	}
-	for _, flags := range all {
+	for _, flags := range append(xslices.Map(peers, f.ofPeer), f.windowLimit.Load()) {
 		encoded := uint64(flags >> windowShift & windowMask)
 		if limit := encoded % (1 << mantissaBits) << (encoded >> mantissaBits); limit > 0 && (ids == 0 || limit < ids) {
 			ids = limit
@@ -108,26 +104,13 @@ func (f *Flags) Announce(alarms *uint32) {
 	case stall.Recovering:
 		flags |= FlagDiskRecovering
 	}
-	if f.XMPPConnected.Load() {
-		flags |= FlagXMPPConnected
-	}
-	if f.Slow.Load() {
-		flags |= FlagSlow
-	}
-	if f.WaitsToStop.Load() {
-		flags |= FlagWaitsToStop
-	}
-	if f.Settling.Load() {
-		flags |= FlagSettling
-	}
-	if f.Throttled.Load() {
-		flags |= FlagThrottled
-	}
-	if f.DiskFailed.Load() {
-		flags |= FlagDiskFailed
-	}
-	if f.PauseMinority.Load() {
-		flags |= FlagPauseMinority
+	for flag, set := range map[uint32]*atomic.Bool{
+		FlagXMPPConnected: &f.XMPPConnected, FlagSlow: &f.Slow, FlagWaitsToStop: &f.WaitsToStop, FlagSettling: &f.Settling,
+		FlagThrottled: &f.Throttled, FlagDiskFailed: &f.DiskFailed, FlagPauseMinority: &f.PauseMinority,
+	} {
+		if set.Load() {
+			flags |= flag
+		}
 	}
 	f.send(flags | f.QuotaClass.Load()<<quotaShift | f.windowLimit.Load())
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/usage"
+	"github.com/warrenmq/warren/internal/xmaps"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Quotas owns a node's limiter. Its Run method exchanges usage with the other nodes.
@@ -27,11 +29,7 @@ func New(m *meta.Meta, cfg usage.Config) *Quotas {
 	})
 	cfg.Limiter = q.Limiter
 	cfg.Groups = func() map[uint64]bool {
-		groups := make(map[uint64]bool)
-		for _, g := range m.Groups() {
-			groups[g.ID] = true
-		}
-		return groups
+		return xmaps.SetOf(xslices.Map(m.Groups(), func(g meta.GroupInfo) uint64 { return g.ID }))
 	}
 	q.Exchange = usage.New(cfg)
 	return q
