@@ -67,11 +67,8 @@ func New(cfg Config) (*Balancer, error) {
 	}
 	defaults.Set(&cfg.Dial, (&hostaddr.Dialer{Timeout: dialTimeout}).DialContext)
 	defaults.Set(&cfg.Logger, slog.Default())
-	b := &Balancer{cfg: cfg, slots: make(chan struct{}, cmp.Or(cfg.Most, 50_000))}
-	for _, address := range cfg.Nodes {
-		b.nodes = append(b.nodes, node{address: address})
-	}
-	return b, nil
+	nodes := xslices.Map(cfg.Nodes, func(address string) node { return node{address: address} })
+	return &Balancer{cfg: cfg, slots: make(chan struct{}, cmp.Or(cfg.Most, 50_000)), nodes: nodes}, nil
 }
 
 // Run serves ln until ctx ends, and returns when the last connection has closed. At the connection limit (Config.Most), new clients wait.
@@ -115,13 +112,21 @@ func (b *Balancer) serve(ctx context.Context, client net.Conn) {
 	defer server.Close()
 	stop := context.AfterFunc(ctx, func() { client.Close(); server.Close() })
 	defer stop()
-	for _, c := range []net.Conn{client, server} {
-		detectDeadPeer(c)
-	}
+	detectDeadPeer(client)
+	detectDeadPeer(server)
 	var both sync.WaitGroup
 	both.Go(func() { forward(server, client) })
 	both.Go(func() { forward(client, server) })
 	both.Wait()
+}
+
+// detectDeadPeer makes the kernel close c if the peer silently disappears.
+func detectDeadPeer(c net.Conn) {
+	if t, ok := c.(*net.TCPConn); ok {
+		// Ignore errors. The system defaults also detect a dead peer, but more slowly.
+		_ = t.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: deadPeerTimeout / 2, Interval: time.Second, Count: int(deadPeerTimeout / 2 / time.Second)})
+		setUserTimeout(t)
+	}
 }
 
 // dial connects to a node. It tries each node once, in the order of choose.

@@ -236,13 +236,12 @@ func (r *run) begin() {
 // received the last acks, and the last publishes if confirms are off.
 func (r *run) closeClients(complete bool) error {
 	var closing sync.WaitGroup
-	var firstErr atomic.Pointer[error]
+	firstErr := make(chan error, 1)
 	closeOne := func(c *link, mustBeClean bool, unanswered string) {
 		if !complete || !mustBeClean {
 			_ = c.disconnect(abortWait)
 		} else if err := c.disconnect(r.cfg.Timeout); err != nil {
-			err = fmt.Errorf("the last %s may not have reached %v: %w", unanswered, c.endpoint, err)
-			firstErr.CompareAndSwap(nil, &err)
+			wait.TrySend(firstErr, fmt.Errorf("the last %s may not have reached %v: %w", unanswered, c.endpoint, err))
 		}
 	}
 	for _, p := range r.publishers {
@@ -261,8 +260,6 @@ func (r *run) closeClients(complete bool) error {
 		}
 	}
 	closing.Wait()
-	if err := firstErr.Load(); err != nil {
-		return *err
-	}
-	return nil
+	close(firstErr)
+	return <-firstErr
 }

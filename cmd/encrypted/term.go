@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Term is an Erlang term that can be the value of a setting.
@@ -130,11 +132,7 @@ func sized(b []byte, lengthBytes int) ([]byte, bool) {
 }
 
 func latin1(b []byte) string {
-	var text strings.Builder
-	for _, c := range b {
-		text.WriteRune(rune(c))
-	}
-	return text.String()
+	return string(xslices.Map(b, func(c byte) rune { return rune(c) }))
 }
 
 func codePoints(b []byte) (string, bool) {

@@ -99,10 +99,7 @@ func (n *nonblocking) flush() error {
 	n.mu.Lock()
 	drained := n.drained
 	n.mu.Unlock()
-	if drained == nil {
-		return nil
-	}
-	if !wait.Within(flushWait, drained) {
+	if drained != nil && !wait.Within(flushWait, drained) {
 		return errStalled
 	}
 	return nil

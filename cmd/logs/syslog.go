@@ -147,16 +147,11 @@ func (s *syslog) local() bool { return strings.HasPrefix(s.Address, "/") }
 func (s *syslog) run() {
 	defer close(s.stopped)
 	defer s.hangUp()
-	pause := time.NewTimer(0)
-	defer pause.Stop()
 	for {
 		select {
 		case line := <-s.lines:
 			for !s.send(line) {
-				pause.Reset(syslogPause)
-				select {
-				case <-pause.C:
-				case <-s.stopping:
+				if wait.Within(syslogPause, s.stopping) {
 					return
 				}
 			}

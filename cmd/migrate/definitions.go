@@ -44,12 +44,10 @@ func (f file) entries(section string) []spec.Object {
 
 // find returns the section's first entry with the given virtual host and name (or user name), or nil.
 func (f file) find(section, vhost, name string) spec.Object {
-	for _, e := range f.entries(section) {
-		if id := idOf(e); id.vhost == vhost && id.name == name {
-			return e
-		}
-	}
-	return nil
+	return xslices.Find(f.entries(section), func(e spec.Object) bool {
+		id := idOf(e)
+		return id.vhost == vhost && id.name == name
+	})
 }
 
 // keep filters a section, keeping the entries accepted by the callback. It does not modify the original slice.

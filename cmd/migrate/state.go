@@ -77,14 +77,7 @@ func open(path string, readOnly bool) (*state, error) {
 // readHeader returns the stored header for a migration between the two clusters. If the file has no header, it returns a new header.
 func readHeader(path, source, target string) (h header, err error) {
 	h = header{Version: stateVersion, ID: strings.ToLower(rand.Text()[:8]), Source: source, Target: target}
-	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() == 0) {
-		return h, nil
-	}
-	s, err := open(path, true)
-	if err != nil {
-		return h, err
-	}
-	switch err := errors.Join(s.get(headerKey, &h), s.close()); {
+	switch err := readValue(path, headerKey, &h); {
 	case err != nil:
 		return h, err
 	case h.Version != stateVersion:
@@ -97,15 +90,20 @@ func readHeader(path, source, target string) (h header, err error) {
 
 // readRecord returns a queue's record without creating or changing the state file.
 func readRecord(path string, q queueName) (r record, err error) {
+	err = readValue(path, q.key(), &r)
+	return r, err
+}
+
+// readValue reads one value without changing the state file. A missing or empty file has no values.
+func readValue(path string, key []byte, into any) error {
 	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() == 0) {
-		return r, nil
+		return nil
 	}
 	s, err := open(path, true)
 	if err != nil {
-		return r, err
+		return err
 	}
-	r, err = s.load(q)
-	return r, errors.Join(err, s.close())
+	return errors.Join(s.get(key, into), s.close())
 }
 
 func openState(path string, h header) (*state, error) {

@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/plural"
 	"github.com/warrenmq/warren/internal/wait"
 	"github.com/warrenmq/warren/internal/xslices"
 )
@@ -272,6 +273,14 @@ func (f *logTee) Write(b []byte) (int, error) {
 // address returns the loopback address for a default port plus the offset.
 func (d *dev) address(port int) string { return "127.0.0.1:" + strconv.Itoa(port+d.offset) }
 
+// addresses returns each node's address with a prefix. port is the default port of the first node.
+func (d *dev) addresses(prefix string, port int) (all []string) {
+	for i := range d.nodes {
+		all = append(all, prefix+d.address(port+i))
+	}
+	return all
+}
+
 func (d *dev) start(i int) error {
 	self, err := os.Executable()
 	if err != nil { // on Linux, os.Executable fails without /proc, so fall back to the program name
@@ -288,15 +297,11 @@ func (d *dev) start(i int) error {
 		return err
 	}
 	n.output = &logTee{d: d, name: n.name, file: logs}
-	seeds := make([]string, d.nodes)
-	for j := range seeds {
-		seeds[j] = d.address(devGossip + j)
-	}
 	n.cmd = exec.Command(self, "server", "--config", "none", "--name", n.name, "--data", n.dir,
 		"--listen", d.address(devAMQP+i), "--gossip", d.address(devGossip+i), "--peer", d.address(devPeer+i),
 		"--management", d.address(devManagement+i), "--metrics", d.address(devMetrics+i), "--expect", strconv.Itoa(d.nodes))
 	if d.nodes > 1 { // with seeds, a single node would first search for a cluster
-		n.cmd.Args = append(n.cmd.Args, "--seeds", strings.Join(seeds, ","))
+		n.cmd.Args = append(n.cmd.Args, "--seeds", strings.Join(d.addresses("", devGossip), ","))
 	}
 	n.cmd.Args = append(n.cmd.Args, d.protocolFlags(n)...)
 	if d.side != "" {
@@ -322,10 +327,7 @@ func (d *dev) start(i int) error {
 
 // startingLine says what is being started. For a cluster of a standby pair, it includes the cluster's name.
 func (d *dev) startingLine() string {
-	what := strconv.Itoa(d.nodes) + " nodes"
-	if d.nodes == 1 {
-		what = "1 node"
-	}
+	what := plural.Count(d.nodes, "node")
 	if d.side != "" {
 		what += " of cluster " + d.side
 	}
@@ -404,9 +406,7 @@ func (d *dev) stop() {
 			if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 				return // the process has already exited
 			}
-			select {
-			case <-n.done:
-			case <-time.After(devStopTimeout):
+			if !wait.Within(devStopTimeout, n.done) {
 				fmt.Fprintf(d.out, "%s did not stop in time; killing it\n", n.name)
 				if err := n.cmd.Process.Kill(); err == nil {
 					<-n.done

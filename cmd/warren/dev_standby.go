@@ -91,12 +91,7 @@ func (d *dev) firstNode() string {
 	return d.procs[max(slices.IndexFunc(d.procs, func(n *devNode) bool { return !n.removed }), 0)].dir
 }
 
-func (d *dev) managementURLs() (urls []string) {
-	for i := range d.nodes {
-		urls = append(urls, "http://"+d.address(devManagement+i))
-	}
-	return urls
-}
+func (d *dev) managementURLs() []string { return d.addresses("http://", devManagement) }
 
 // pairOnce makes west the standby of east, and waits for the first copy. It does nothing if an earlier run has paired them.
 func pairOnce(ctx context.Context, east, west *dev) error {

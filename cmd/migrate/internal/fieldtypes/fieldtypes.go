@@ -129,12 +129,10 @@ func readings(value any) []reading {
 		if v == "undefined" {
 			return append(readings(nil), textReadings(v)...)
 		}
-		encoded, marked := strings.CutPrefix(v, "Not UTF-8, base64 is: ")
-		if !marked {
-			return textReadings(v)
-		}
-		if decoded, err := base64.StdEncoding.DecodeString(encoded); err == nil {
-			return append(textReadings(string(decoded)), textReadings(v)...)
+		if encoded, marked := strings.CutPrefix(v, "Not UTF-8, base64 is: "); marked {
+			if decoded, err := base64.StdEncoding.DecodeString(encoded); err == nil {
+				return append(textReadings(string(decoded)), textReadings(v)...)
+			}
 		}
 		return textReadings(v)
 	case int64:
