@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -30,8 +32,13 @@ type Log struct {
 
 	changes   recentEvents // changes by operators
 	byClients recentEvents
-	warnings  recentEvents // of the command-line tools; What is the text
+
+	mu       sync.Mutex
+	warnings []AuditLine // of the command-line tools, newest first; What is the text
 }
+
+// variableParts matches the quoted names and the numbers in a warning. Warnings that differ only in these parts are of one kind.
+var variableParts = regexp.MustCompile(`"(\\.|[^"])*("|$)|\B'[^']*'|\d+`)
 
 // Routes returns the route table.
 func (s *Log) Routes() []api.Route {
@@ -140,16 +147,36 @@ func (s *Log) postWarnings(w http.ResponseWriter, r *http.Request, _ api.Params)
 	for line := range strings.Lines(given[1]) {
 		command, text := spec.Truncate(given[0]), fmt.Sprintf("%.*s", maxValueBytes, strings.TrimSpace(line))
 		s.Logger.Warn("command succeeded with a warning", "who", api.CallerOf(r.Context()).Name(), "command", command, "reason", text)
-		s.warnings.add(AuditLine{At: time.Now().UnixMilli(), What: command + ": " + text})
+		s.keepWarning(command + ": " + text)
 	}
 	return api.Done(w, false)
 }
 
-// ToolWarnings returns the latest 20 distinct warnings of the last 24 hours.
+// keepWarning adds a warning. Above 20, it drops the oldest warning of the most frequent kind, so that repeats cannot push out another kind.
+func (s *Log) keepWarning(text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := slices.DeleteFunc(s.warnings, func(w AuditLine) bool { return w.What == text || time.Since(time.UnixMilli(w.At)) >= 24*time.Hour })
+	s.warnings = slices.Insert(list, 0, AuditLine{At: time.Now().UnixMilli(), What: text})
+	counts, most, drop := make(map[string]int), 0, 0
+	for i, w := range s.warnings {
+		kind := variableParts.ReplaceAllString(w.What, "")
+		if counts[kind]++; counts[kind] >= most {
+			most, drop = counts[kind], i
+		}
+	}
+	if len(s.warnings) > 20 {
+		s.warnings = slices.Delete(s.warnings, drop, drop+1)
+	}
+}
+
+// ToolWarnings returns the warnings of the command-line tools, newest first.
 func (s *Log) ToolWarnings() (list []string) {
-	for _, e := range slices.Backward(slices.Collect(s.warnings.events())) {
-		if text := e.decode().What; len(list) < 20 && time.Since(time.UnixMilli(e.at)) < 24*time.Hour && !slices.Contains(list, text) {
-			list = append(list, text)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range s.warnings {
+		if time.Since(time.UnixMilli(w.At)) < 24*time.Hour {
+			list = append(list, w.What)
 		}
 	}
 	return list
