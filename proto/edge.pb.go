@@ -1298,6 +1298,7 @@ type ReadProgress struct {
 	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
 	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
 	Delivered     uint64                 `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	Acked         uint64                 `protobuf:"varint,4,opt,name=acked,proto3" json:"acked,omitempty"` // older releases neither send nor read it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1349,6 +1350,13 @@ func (x *ReadProgress) GetNext() uint64 {
 func (x *ReadProgress) GetDelivered() uint64 {
 	if x != nil {
 		return x.Delivered
+	}
+	return 0
+}
+
+func (x *ReadProgress) GetAcked() uint64 {
+	if x != nil {
+		return x.Acked
 	}
 	return 0
 }
@@ -3599,11 +3607,12 @@ const file_edge_proto_rawDesc = "" +
 	"keepCredit\"7\n" +
 	"\aDrained\x12\x16\n" +
 	"\x06unused\x18\x01 \x01(\x12R\x06unused\x12\x14\n" +
-	"\x05ready\x18\x02 \x01(\x04R\x05ready\"R\n" +
+	"\x05ready\x18\x02 \x01(\x04R\x05ready\"h\n" +
 	"\fReadProgress\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x1c\n" +
-	"\tdelivered\x18\x03 \x01(\x04R\tdelivered\"s\n" +
+	"\tdelivered\x18\x03 \x01(\x04R\tdelivered\x12\x14\n" +
+	"\x05acked\x18\x04 \x01(\x04R\x05acked\"s\n" +
 	"\fStreamStatus\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\x04R\x05queue\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x16\n" +

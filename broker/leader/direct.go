@@ -22,12 +22,12 @@ type StreamStatus struct {
 	CommitIndex uint64
 }
 
-// Progress reports a direct consumer's position, and the number of its deliveries since the last report. It is used only for statistics.
+// Progress reports a direct consumer's position, and counts its deliveries and acks since the last report. It is used only for statistics.
 //
 // An edge reports at once after a quiet interval, and then every 0.5 s. A busy consumer's lag can include the messages of that time.
 type Progress struct {
-	Sub, Next uint64
-	Delivered int
+	Sub, Next        uint64
+	Delivered, Acked int
 }
 
 func (StreamStatus) event() {}
@@ -100,6 +100,7 @@ func (at *attachment) progress(r Progress) {
 		event = stats.DeliverNoAck
 	}
 	s.q.Count(event, r.Delivered)
+	s.q.Count(stats.Ack, r.Acked)
 }
 
 // dependsOnEnd reports whether s can be resolved only by a leader that knows all confirmed messages.

@@ -276,7 +276,8 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 	case leader.Drain:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Drain{Drain: &pb.Drain{Sub: r.Sub, KeepCredit: r.KeepCredit}}}
 	case leader.Progress:
-		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Progress{Progress: &pb.ReadProgress{Sub: r.Sub, Next: r.Next, Delivered: uint64(r.Delivered)}}}
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Progress{Progress: &pb.ReadProgress{
+			Sub: r.Sub, Next: r.Next, Delivered: uint64(r.Delivered), Acked: uint64(r.Acked)}}}
 	case leader.Credit:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Credit{Credit: &pb.Credit{Sub: r.Sub, Messages: int64(r.Messages), Bytes: r.Bytes}}}
 	case leader.Cancel:
@@ -312,7 +313,8 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 	case *pb.ConsumeRequest_Drain:
 		return leader.Drain{Sub: r.Drain.Sub, KeepCredit: r.Drain.KeepCredit}, true
 	case *pb.ConsumeRequest_Progress:
-		return leader.Progress{Sub: r.Progress.GetSub(), Next: r.Progress.GetNext(), Delivered: int(r.Progress.GetDelivered())}, true
+		return leader.Progress{Sub: r.Progress.GetSub(), Next: r.Progress.GetNext(),
+			Delivered: int(r.Progress.GetDelivered()), Acked: int(r.Progress.GetAcked())}, true
 	case *pb.ConsumeRequest_Credit:
 		return leader.Credit{Sub: r.Credit.Sub, Messages: int(r.Credit.Messages), Bytes: r.Credit.Bytes}, true
 	case *pb.ConsumeRequest_Cancel:

@@ -77,7 +77,8 @@ type directRead struct {
 	stopPump   context.CancelFunc // nil without a streamPump
 	drain      *drainTarget       // set when the leader has responded to the oldest drain request
 	delivered  int                // deliveries since the last report
-	unreported bool               // the position or the deliveries have changed since the last report
+	acked      int                // acknowledgements since the last report
+	unreported bool               // the position or the counts have changed since the last report
 	listed     bool               // the subscription is in attachment.advanced
 }
 
@@ -180,8 +181,8 @@ func (s *subscription) appendProgress(requests []leader.Request) []leader.Reques
 	if d == nil || !d.unreported {
 		return requests
 	}
-	report := leader.Progress{Sub: s.id, Next: s.next, Delivered: d.delivered}
-	d.delivered, d.unreported = 0, false
+	report := leader.Progress{Sub: s.id, Next: s.next, Delivered: d.delivered, Acked: d.acked}
+	d.delivered, d.acked, d.unreported = 0, 0, false
 	return append(requests, report)
 }
 

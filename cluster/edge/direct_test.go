@@ -247,6 +247,37 @@ func TestDirectConsumersArePausedDrainedAndCanceled(t *testing.T) {
 }
 
 // The consumer that subscribes below level 4 is fed by the leader, and continues after the level is raised.
+func TestAStreamCountsTheAcksOfDirectConsumers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		r.publish("1", "2", "3", "4", "5", "6", "7")
+		k := r.consume(leader.Consumer{Start: fromFirst, Messages: 7})
+		time.Sleep(time.Second)
+		wantBodies(t, "at first", k.take(), "1", "2", "3", "4", "5", "6", "7")
+		want := func(when string, acks uint64, consumers int) {
+			t.Helper()
+			if f := r.figures(); f.Events[stats.Ack] != acks || f.Events[stats.Deliver] != 7 || f.Consumers != consumers || f.Unread != 0 {
+				t.Errorf("%s: %+v, want %d acks and %d consumers", when, f, acks, consumers)
+			}
+		}
+		want("before the first ack", 0, 1)
+		k.sub.Settle(leader.Ack, []queue.Range{{First: 1, Last: 2}})
+		k.sub.Settle(leader.Reject, []queue.Range{{First: 3, Last: 3}})
+		want("at the end of the stream", 2, 1)
+		_, err := heldDeliveries([]Settlement{{Subscription: k.sub, Outcome: leader.Ack, Ranges: []queue.Range{{First: 4, Last: 4}}}})
+		must(t, err)
+		want("after a transaction", 3, 1)
+		must(t, k.sub.Cancel(t.Context()))
+		k.sub.Settle(leader.Ack, []queue.Range{{First: 5, Last: 5}})
+		want("after the cancellation", 4, 0)
+		k.sub.Settle(leader.Ack, []queue.Range{{First: 6, Last: 6}})
+		synctest.Wait()
+		k.sub.Settle(leader.Ack, []queue.Range{{First: 7, Last: 7}})
+		k.sub.Release(leader.Interrupt)
+		want("after the release", 6, 0)
+	})
+}
+
 func TestSubBatchesAreDeliveredRecordByRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStreamRig(t)

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/budget"
 )
@@ -48,13 +49,18 @@ func (s *subscription) limitRecords() {
 // releaseRecords returns the memory of a subscription that has ended. The caller holds a.mu.
 func (s *subscription) releaseRecords() { s.records.allowance.Update(0, s) }
 
-// settleRead counts deliveries to a stream consumer or browser as settled.
-func (s *subscription) settleRead(ranges ...queue.Range) {
+// settleRead counts deliveries to a stream consumer or browser as settled. A direct consumer reports its acks with its progress.
+func (s *subscription) settleRead(outcome leader.Outcome, ranges ...queue.Range) {
 	s.lock()
 	defer s.a.mu.Unlock()
+	before := s.records.read
 	for _, r := range ranges {
 		// A client may settle a delivery again after its transaction has failed, so the count must not go below 0.
 		s.records.read = max(s.records.read-int(r.Last-r.First+1), 0)
+	}
+	if s.direct != nil && outcome == leader.Ack {
+		s.direct.acked += before - s.records.read
+		s.advance(s.next, 0)
 	}
 	s.limitRecords()
 }

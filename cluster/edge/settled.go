@@ -77,7 +77,7 @@ func (a *attachment) progressed() {
 func (h *Subscription) Modify(outcome leader.Outcome, seq uint64, m leader.Modification) {
 	s := h.s
 	if s.reads() {
-		s.settleRead(queue.Range{First: seq, Last: seq})
+		s.settleRead(outcome, queue.Range{First: seq, Last: seq})
 		return
 	}
 	s.lock()

@@ -174,7 +174,7 @@ func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
 func (h *Subscription) Settle(kind leader.Outcome, ranges []queue.Range) {
 	s := h.s
 	if s.reads() {
-		s.settleRead(ranges...)
+		s.settleRead(kind, ranges...)
 		return
 	}
 	s.lock()

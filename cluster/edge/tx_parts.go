@@ -23,7 +23,7 @@ func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
 		s := t.Subscription.s
 		if s.reads() {
-			s.settleRead(t.Ranges...)
+			s.settleRead(t.Outcome, t.Ranges...)
 			continue
 		}
 		held, err = s.appendHeld(held, t)

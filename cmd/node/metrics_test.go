@@ -4,8 +4,10 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -93,10 +95,19 @@ func TestStreamConsumerMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-deliveries
+	first := <-deliveries
 	const want = `rabbitmq_detailed_stream_consumer_max_offset_lag{queue="s",vhost="/"} 2`
 	if body := scrape(t, n, "/metrics/detailed?family=stream_consumer_metrics"); !strings.Contains(body, "\n"+want+"\n") {
 		t.Errorf("after reading 1 of 3 messages, the metrics lack %s\n%s", want, body)
+	}
+	if err := first.Ack(false); err != nil {
+		t.Fatal(err)
+	}
+	acked := regexp.MustCompile(`(?m)^rabbitmq_queue_messages_acked_total\{.*queue="s".*\} 1$`)
+	for until := time.Now().Add(live.Patience); !acked.MatchString(scrape(t, n, "/metrics/per-object")); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(until) {
+			t.Fatalf("after an ack, the metrics lack %s\n%s", acked, scrape(t, n, "/metrics/per-object"))
+		}
 	}
 }
 

@@ -238,6 +238,34 @@ var namedConsumerTests = []struct {
 		s.check(err)
 		s.receive(nil, 3)
 	}},
+	{"the stream counts the acknowledgements of every protocol", func(ctx context.Context, s *namedTest) {
+		await := func(want int) {
+			s.Helper()
+			for {
+				var q struct {
+					Stats struct{ Ack int } `json:"message_stats"`
+				}
+				if s.get("queues/%2F/"+s.name, &q); q.Stats.Ack == want {
+					return
+				} else if ctx.Err() != nil {
+					s.Fatalf("%d acknowledgements, want %d", q.Stats.Ack, want)
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+		}
+		ch, ds := s.receive(nil, 0, 1, 2)
+		s.check(ds[1].Ack(true))
+		s.check(ds[2].Reject(false))
+		s.check(ch.Close())
+		await(2)
+		r, ms := s.receive10(ctx, amqp10.ReceiverOptions{Credit: 10}, 3)
+		s.check(r.AcceptMessage(ctx, ms[0]))
+		s.check(r.Close(ctx))
+		await(3)
+		c, ids := s.receiveSTOMP("client", 4)
+		s.check(c.Send("ACK", nil, ids[1]))
+		await(5)
+	}},
 	{"the offset survives the leader's crash", func(_ context.Context, s *namedTest) {
 		var q struct{ Leader string }
 		s.get("queues/%2F/"+s.name, &q)
