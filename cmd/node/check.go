@@ -36,9 +36,10 @@ func (c Config) Check() error {
 	c = c.withDefaults()
 	_, _, errBackends := c.Auth.steps(outgoing{logger: c.Logger})
 	_, errLogin := c.login(outgoing{logger: c.Logger})
+	_, errListeners := c.addListeners(nil, c.coreListeners()...)
 	return errors.Join(
 		c.checkLimits(), cmp.Or(c.checkClientLimits(), c.validateClientLimits()), c.checkPathPrefix(),
-		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), c.checkPeering()), c.checkRequiredPlugins(), c.checkXMPP(),
+		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(errListeners, c.checkPeering()), c.checkRequiredPlugins(), c.checkXMPP(),
 		c.checkObjectStoreClient(),
 	)
 }
@@ -134,11 +135,6 @@ func (c *Config) coreListeners() []listenerSetting {
 	}
 }
 
-func (c *Config) checkListeners() error {
-	_, err := c.addListeners(nil, c.coreListeners()...)
-	return err
-}
-
 // addListeners appends the listeners' addresses to all. It fails if an address does not belong to this machine, or if two listeners would
 // use the same port.
 func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) ([]boundAddress, error) {
@@ -162,8 +158,11 @@ func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) 
 				if c.origin(this.flag).Default { // if this listener has its default address, report the conflict as an error in the other listener's setting
 					blamed, other = other, this
 				}
-				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port",
-					blamed.address, c.origin(other.flag)))
+				rival := c.origin(other.flag).String()
+				if other.flag == blamed.flag {
+					rival = "this setting's other address " + other.address
+				}
+				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port", blamed.address, rival))
 			}
 			all = append(all, this)
 		}
