@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/broker/setting"
 	"github.com/warrenmq/warren/test/live"
 )
 
@@ -40,6 +41,10 @@ func TestRabbitMQsToolsSendWarningsToTheLogAndDoctor(t *testing.T) {
 		if after := run(t, n.dir, "doctor").out; strings.Count(after, want) <= strings.Count(before, want) {
 			t.Errorf("%s: doctor has no new %q: %s", line, want, after)
 		}
+	}
+	log := n.do(t, "log_tail", "-N", "1000")
+	if count := strings.Count(log, setting.OneStorageEngine); count != 1 {
+		t.Errorf("the warning about queue-mode is logged %d times: %s", count, log)
 	}
 	if r := run(t, n.dir, "set_policy", "lazy", "^lazy", `{"queue-mode":"lazy"}`); !strings.Contains(r.err, "Warning: ") {
 		t.Errorf("warrenctl printed no warning: %+v", r)

@@ -62,8 +62,11 @@ func (s Status) Warnings() (list []string) {
 		}
 	}
 	if off := Without(management.PluginNames(), s.Listed()); len(off) > 0 {
-		list = append(list, "built-in plugins stay active, although they are listed as disabled: "+strings.Join(off, ", ")+
-			"; to close the management or Prometheus port, disable its listener in the configuration")
+		text := "built-in plugins stay active, although they are listed as disabled: " + strings.Join(off, ", ")
+		if slices.Contains(off, "rabbitmq_management") || slices.Contains(off, "rabbitmq_prometheus") {
+			text += "; to close the management or Prometheus port, disable its listener in the configuration"
+		}
+		list = append(list, text)
 	}
 	return list
 }

@@ -61,3 +61,14 @@ func FuzzParseFile(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyPluginsWithAPortGetAdviceAboutPorts(t *testing.T) {
+	for name, want := range map[string]bool{
+		"rabbitmq_shovel": false, "rabbitmq_shovel_management": false, "rabbitmq_management": true, "rabbitmq_prometheus": true, "rabbitmq_web_dispatch": true,
+	} {
+		got := Status{Disabled: Choices{}.Apply(Change{Disable: []string{name}}).Disabled}.Warnings()
+		if len(got) != 1 || !strings.Contains(got[0], name) || strings.Contains(got[0], "disable its listener") != want {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/xslices"
 )
 
 // Log writes audit events to the node's log, and keeps the most recent events in memory for the API.
@@ -32,6 +33,7 @@ type Log struct {
 
 	changes   recentEvents // changes by operators
 	byClients recentEvents
+	logged    recentEvents // the warnings of WarnCaller, which a tool may post back; What is the text
 
 	mu       sync.Mutex
 	warnings []AuditLine // of the command-line tools, newest first; What is the text
@@ -130,11 +132,12 @@ func (s *Log) WarnCaller(w http.ResponseWriter, object string, warnings []string
 	object = spec.Truncate(object)
 	for _, reason := range warnings {
 		s.Logger.Warn("setting accepted with a warning", "object", object, "reason", reason)
+		s.logged.add(AuditLine{What: fmt.Sprintf("%s: %.*s", object, maxValueBytes, reason)})
 		api.AddWarning(w, object+": "+reason)
 	}
 }
 
-// postWarnings logs the lines that a tool has kept off its standard error.
+// postWarnings logs the lines that a tool has kept off its standard error, except for those that WarnCaller has logged.
 func (s *Log) postWarnings(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	f, err := api.Body(r, "command", "text")
 	if err != nil {
@@ -144,9 +147,12 @@ func (s *Log) postWarnings(w http.ResponseWriter, r *http.Request, _ api.Params)
 	if err != nil {
 		return api.BadRequest(err.Error())
 	}
+	logged := xslices.Map(slices.Collect(s.logged.events()), func(e storedEvent) string { return e.decode().What })
 	for line := range strings.Lines(given[1]) {
 		command, text := spec.Truncate(given[0]), fmt.Sprintf("%.*s", maxValueBytes, strings.TrimSpace(line))
-		s.Logger.Warn("command succeeded with a warning", "who", api.CallerOf(r.Context()).Name(), "command", command, "reason", text)
+		if _, warning, _ := strings.Cut(strings.TrimSpace(line), ": "); !slices.Contains(logged, warning) { // a line starts with "Warning: "
+			s.Logger.Warn("command succeeded with a warning", "who", api.CallerOf(r.Context()).Name(), "command", command, "reason", text)
+		}
 		s.keepWarning(command + ": " + text)
 	}
 	return api.Done(w, false)
