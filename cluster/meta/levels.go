@@ -92,7 +92,7 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 
 // awaitsNodes reports whether a new cluster is still waiting for some of its expected nodes to register.
 func (t *leaderState) awaitsNodes(v view) bool {
-	return len(v.nodes) == 0 || (len(v.nodes) < v.expect && time.Since(t.since) < firstWait)
+	return len(v.nodes) == 0 || (len(v.nodes)+len(v.forgotten) < v.expect && time.Since(t.since) < firstWait)
 }
 
 // maxOptInWarnings is the maximum number of queues and exchanges logged by warnOfOptIns.

@@ -100,8 +100,11 @@ func (m *membership) overlapping(ctx context.Context, r *raft.Raft, joining Node
 	if m.local.View(func(t *topology.Topology) { needed = t.Level() < level.Seventh && topology.RoutesThroughNonDurable(t) }); !needed {
 		return m.cfg.alive(), nil
 	}
-	all := processesOf(m.local.Nodes())
 	old, known := m.local.Node(joining.ID)
+	if known && m.bootstrap.standalonePending() { // the other processes are about to be forgotten
+		return nil, errors.New("waiting for the forced recovery")
+	}
+	all := processesOf(m.local.Nodes())
 	if !known || old.Epoch >= joining.Epoch {
 		return all, nil
 	}
@@ -109,7 +112,7 @@ func (m *membership) overlapping(ctx context.Context, r *raft.Raft, joining Node
 	err := m.proposer.propose(ctx, registerCommand(nodeToProto(old), all)).err
 	if err == nil && len(all) == 1 && m.local.Level() < level.Seventh {
 		wait.Signal(m.housekeeping)
-		err = errors.New("the cluster level has not risen yet")
+		err = errors.New("waiting for cluster level 7")
 	}
 	return all, err
 }

@@ -194,13 +194,7 @@ func TestTheRestartOfAnUpgradeKeepsRoutingToAReplicatedQueue(t *testing.T) {
 					time.Sleep(time.Minute)
 					c.volatile("x")
 					if bound {
-						for _, command := range []topology.Command{
-							topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true, Group: 1}},
-							topology.Bind{Binding: topology.Binding{VHost: "/", Source: "x", Destination: "q"}},
-						} {
-							_, err := c.leader().running().Apply(t.Context(), command)
-							must(t, err)
-						}
+						c.bindReplicatedQueue("x")
 					}
 					for restart := range 2 {
 						for _, n := range nodes {
@@ -225,4 +219,35 @@ func TestTheRestartOfAnUpgradeKeepsRoutingToAReplicatedQueue(t *testing.T) {
 			})
 		}
 	}
+}
+
+func (c *simCluster) bindReplicatedQueue(exchange string) {
+	for _, command := range []topology.Command{
+		topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true, Group: 1}},
+		topology.Bind{Binding: topology.Binding{VHost: "/", Source: exchange, Destination: "q"}},
+	} {
+		if _, err := c.leader().running().Apply(c.t.Context(), command); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+func TestAForcedRecoveryDuringAnUpgradeKeepsRoutingToAReplicatedQueue(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		left := c.startThreeVoters(knows(level.Sixth))[2]
+		c.volatile("x")
+		c.bindReplicatedQueue("x")
+		time.Sleep(time.Minute)
+		c.stopAll()
+		left.cfg.Self.Level = level.Seventh
+		left.start()
+		must(t, left.running().StandAlone(t.Context()))
+		left.stop()
+		left.start()
+		eventually(t, firstWait-time.Second, "it serves without a wait for the forgotten nodes", func() bool { return isReady(left.running()) })
+		time.Sleep(time.Minute)
+		if !left.hasExchange("x") {
+			t.Error("the exchange is gone")
+		}
+	})
 }

@@ -196,7 +196,7 @@ func (m *membership) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.Me
 	}
 	alive, err := m.overlapping(ctx, r, nodeFromProto(req.GetNode()))
 	if err != nil {
-		return nil, fmt.Errorf("keep the non-durable exchanges: %w", err)
+		return nil, fmt.Errorf("keep non-durable exchanges through this restart: %w", err)
 	}
 	out := m.proposer.propose(ctx, registerCommand(req.GetNode(), alive))
 	if errors.Is(out.err, ErrForgotten) {
