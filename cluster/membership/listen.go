@@ -34,7 +34,9 @@ func (m *Membership) listen(ctx, streams context.Context, logger *log.Logger) (m
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), end: sync.OnceFunc(func() { close(ended) }),
 	}
 	if host, _, _ := net.SplitHostPort(m.cfg.BindAddr); host != "" && bound.IP() == netip.IPv4Unspecified() {
-		t.family = "4"
+		if t.family = "4"; !advertised.IP().Unmap().Is4() {
+			return nil, fmt.Errorf("gossip address %s accepts only IPv4, but this node advertises %s; set gossip = :%d", m.cfg.BindAddr, advertised.IP(), port)
+		}
 	}
 	// TCP and UDP must use the same port. If the kernel picks the TCP port, the same UDP port may be taken, so allow retries.
 	attempts := 1

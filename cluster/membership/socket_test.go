@@ -212,6 +212,19 @@ func TestAnIPv4AddressOpensNoIPv6Socket(t *testing.T) {
 	}
 }
 
+func TestAnIPv4AddressCannotAdvertiseIPv6(t *testing.T) {
+	m, err := New(Config{
+		Name: "alpha", Incarnation: incarnation('a'), Epoch: 1, Key: testKey, Logger: slog.New(slog.DiscardHandler),
+		BindAddr: "0.0.0.0:0", AdvertiseAddr: "[::1]", PeerAddr: "127.0.0.1:1",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.listen(t.Context(), t.Context(), nil); err == nil || !strings.Contains(err.Error(), "accepts only IPv4") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
 func TestAnEmptyPacketIsSkipped(t *testing.T) {
 	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {

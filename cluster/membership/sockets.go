@@ -58,8 +58,8 @@ func (t *socketTransport) bind(port int) (err error) {
 	if s.udp, err = net.ListenUDP("udp"+t.family, &net.UDPAddr{IP: s.ip.AsSlice(), Zone: s.ip.Zone(), Port: s.port}); err != nil {
 		return errors.Join(err, s.tcp.Close())
 	}
-	if err := s.udp.SetReadBuffer(receiveBufferBytes); err != nil {
-		t.logger.Printf("[WARN] memberlist: cannot enlarge the receive buffer for gossip: %v", err)
+	for size := receiveBufferBytes; size > 0 && s.udp.SetReadBuffer(size) != nil; { // some kernels refuse a size above their limit
+		size /= 2
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	accepted, buf := make(chan net.Conn), make([]byte, maxPacketBytes)
