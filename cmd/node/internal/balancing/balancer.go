@@ -117,7 +117,7 @@ func (b *Balancer) groups() (groups []plan.Group) {
 		}
 		if covered == samples {
 			g.Queues = b.queues(info.ID, loads)
-			g.Extends = len(info.Target) <= info.Size && len(replicacount.LedBy(all, info.Preferred, info.Size)) < b.GroupsPerNode
+			g.CanAddGroup = len(info.Target) <= info.Size && len(replicacount.LedBy(all, info.Preferred, info.Size)) < b.GroupsPerNode
 			b.addNeighbors(&g)
 			groups = append(groups, g)
 		} else if used {

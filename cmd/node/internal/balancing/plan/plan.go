@@ -42,12 +42,12 @@ type Group struct {
 	Pinned    bool // an operator has chosen the leader, so the queues stay on its node
 	Closed    bool // the group cannot take a queue now
 	Reserved  bool // see topology.Topology.Reserved
-	Extends   bool // its node may lead another group like it
 	Count     int  // all of its queues, including those that Queues leaves out
 	Queues    []Queue
 	Burdens   []Move // the queues that burden others, without targets; a queue that must stay has no reason
 	// Neighbor is a queue that can move, and that shares the group with a burden without being one. It is 0 if there is none.
-	Neighbor queue.ID
+	Neighbor    queue.ID
+	CanAddGroup bool // its node leads fewer groups of this size than it may
 
 	// The least and the greatest share of the time in which the group had a backlog of uncommitted entries.
 	LeastBacklogged, MostBacklogged float64

@@ -44,12 +44,13 @@ func Separate(groups []Group) (Move, bool) {
 	return Move{}, false
 }
 
-// WithNewGroups adds an empty group with ID 0 for each group that its node may extend. Only a replica count other than the default has
-// room, and there the empty groups are removed before the balancer has measured them.
+// WithNewGroups adds a placeholder with ID 0 for each group whose node has no empty group of that size, and may lead another one.
+// Creating the group beforehand would not work, because an empty group of a non-default size is removed before it has been measured.
 func WithNewGroups(groups []Group) []Group {
 	all := slices.Clone(groups)
 	for _, g := range groups {
-		if g.Extends {
+		empty := func(other Group) bool { return other.Count == 0 && other.canRelieve(&g) }
+		if g.CanAddGroup && !slices.ContainsFunc(all, empty) {
 			all = append(all, Group{Node: g.Node, Replicas: g.Replicas, Closed: g.Closed})
 		}
 	}

@@ -59,19 +59,20 @@ func TestNeighborsLeaveABurdenThatHasNowhereToGo(t *testing.T) {
 }
 
 func TestANewGroupRelievesAGroupThatIsTheOnlyOneOfItsSize(t *testing.T) {
-	only := Group{ID: 1, Node: "a", Replicas: Replicas{5, 5}, Count: 20, Burdens: []Move{{Queue: 9, Reason: "large"}}, Neighbor: 5, Extends: true}
+	only := Group{ID: 1, Node: "a", Replicas: Replicas{5, 5}, Count: 20, Burdens: []Move{{Queue: 9, Reason: "large"}}, Neighbor: 5, CanAddGroup: true}
 	stays, full, closed := only, only, only
-	stays.Burdens, full.Extends, closed.Closed = []Move{{Queue: 9}}, false, true
+	stays.Burdens, full.CanAddGroup, closed.Closed = []Move{{Queue: 9}}, false, true
 	for name, c := range map[string]struct {
 		groups []Group
 		want   Move
 	}{
 		"the burden moves":       {[]Group{only}, Move{Queue: 9}},
 		"the burden must stay":   {[]Group{stays}, Move{Queue: 5}},
-		"the node has no room":   {[]Group{full, {ID: 2, Node: "b", Replicas: only.Replicas, Extends: true}}, Move{}},
+		"the node has no room":   {[]Group{full, {ID: 2, Node: "b", Replicas: only.Replicas, CanAddGroup: true}}, Move{}},
+		"an empty group exists":  {[]Group{only, {ID: 2, Node: "a", Replicas: only.Replicas, CanAddGroup: true}}, Move{Queue: 9, To: 2}},
 		"one of its nodes fails": {[]Group{closed}, Move{}},
 	} {
-		if move, ok := Separate(WithNewGroups(c.groups)); ok != (c.want.Queue != 0) || move.Queue != c.want.Queue || move.To != 0 {
+		if move, ok := Separate(WithNewGroups(c.groups)); ok != (c.want.Queue != 0) || move.Queue != c.want.Queue || move.To != c.want.To {
 			t.Errorf("%s: the move is %+v", name, move)
 		}
 	}
