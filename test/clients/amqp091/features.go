@@ -53,8 +53,8 @@ func channelErrors(c *client) {
 func connectionErrors(c *client) {
 	ch := c.on(0)
 	closed := c.conns[0].NotifyClose(make(chan *amqp.Error, 1))
-	c.refused(ch.Qos(0, 9, false), 540, "NOT_IMPLEMENTED - prefetch_size!=0 (9)")
-	c.refused(take(c, "the connection's end", closed), 540, "NOT_IMPLEMENTED - prefetch_size!=0 (9)")
+	c.refused(ch.Flow(false), 540, "NOT_IMPLEMENTED - active=false")
+	c.refused(take(c, "the connection's end", closed), 540, "NOT_IMPLEMENTED - active=false")
 	ch = c.on(1)
 	closed = c.conns[1].NotifyClose(make(chan *amqp.Error, 1))
 	c.must(ch.Publish("", "k", false, true, amqp.Publishing{}))
