@@ -84,6 +84,8 @@ func TestConfigCheckRejectsInvalidSettings(t *testing.T) {
 		"peer=127.0.0.1:99999":                     "--peer: cannot listen",
 		"peer=:0":                                  "not a loopback address",
 		secret + "advertise=127.0.0.1:x":           `invalid port "x"`,
+		secret + "advertise=::1 gossip=0.0.0.0:1":  "--gossip: address 0.0.0.0:1 accepts only IPv4, but this node advertises ::1; use :1",
+		secret + "advertise=::1 peer=0.0.0.0:1":    "--peer: address 0.0.0.0:1 accepts only IPv4, but this node advertises ::1; use :1",
 		secret + "cluster-cert=file":               "must be set together",
 		"listen=5672 metrics=127.0.0.1:5672":       "--metrics: address 127.0.0.1:5672 is also used by --listen",
 		"listen=5672,5672":                         "--listen: address :5672 is also used by this setting's other address :5672;",

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -217,10 +218,17 @@ func (c *Config) checkPeering() error {
 	if err != nil { // the port is optional
 		host = strings.Trim(c.Advertise, "[]")
 	}
-	if _, err := net.LookupHost(host); err != nil {
+	ips, err := net.LookupHost(host)
+	if err != nil {
 		return c.invalid("advertise", "cannot resolve %q: %w", c.Advertise, err)
 	}
-	return nil
+	hasIPv4 := slices.ContainsFunc(ips, func(ip string) bool { return net.ParseIP(ip).To4() != nil })
+	for _, l := range []struct{ flag, address string }{{"gossip", c.Gossip}, {"peer", c.Peer}} {
+		if port, ok := strings.CutPrefix(l.address, "0.0.0.0:"); ok && !hasIPv4 {
+			err = errors.Join(err, c.invalid(l.flag, "address %s accepts only IPv4, but this node advertises %s; use :%s", l.address, ips[0], port))
+		}
+	}
+	return err
 }
 
 func badHeaders(headers string) error {
