@@ -80,10 +80,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	s := snapshotSender{t: t, to: string(id), stream: stream, term: r.Term, index: r.LastLogIndex}
 	began := time.Now()
 	err = s.send(r, data)
-	if errors.Is(err, io.EOF) { // io.EOF means only that the stream has ended; the response has the reason
-		err = nil
-	}
-	if err == nil {
+	if err == nil || errors.Is(err, io.EOF) { // io.EOF means only that the stream has ended; the response has the reason
 		err = stream.CloseSend()
 	}
 	var answer *pb.RaftSnapshotAnswer
@@ -298,7 +295,10 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 		return err
 	}
 	stream = countedSnapshot{stream, &t.received}
-	if err := t.receiveBodies(stream, head); err != nil {
+	if err := t.receiveBodies(stream, head); errors.Is(err, errDeposed) {
+		// Raft steps down only if it gets the later term in a response. After an error, it would send the snapshot again, forever.
+		return stream.Send(&pb.RaftSnapshotAnswer{Term: t.raft.Load().CurrentTerm()})
+	} else if err != nil {
 		return err
 	}
 	if r := t.raft.Load(); r != nil && t.hasSnapshot(r, head) {
@@ -420,7 +420,7 @@ func (t *Transport) receiving(term uint64) error {
 		return status.Error(codes.Unavailable, ErrTransportClosed.Error())
 	}
 	if r := t.raft.Load(); r != nil && r.CurrentTerm() > term {
-		return status.Error(codes.Aborted, errDeposed.Error())
+		return errDeposed
 	}
 	return nil
 }

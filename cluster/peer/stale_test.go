@@ -70,3 +70,25 @@ func TestOlderSnapshotDoesNotRollBackMembershipChanges(t *testing.T) {
 		f.wantApplied(2)
 	})
 }
+
+// A follower that has lost an election can be in a later term than the leader, which still has a majority. If the follower also needs a
+// snapshot, the response to that snapshot is the only one that can make the leader step down.
+func TestASnapshotOfAnEarlierTermGetsTheLaterTermInResponse(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := startLed(t)
+		heartbeat(t, f.from, "b@1", 3)
+		for _, size := range []int{1, 200 * snapshotChunkBytes} { // the second is still being sent when the follower responds
+			var resp raft.InstallSnapshotResponse
+			err := f.from.InstallSnapshot("b@1", "", &raft.InstallSnapshotRequest{
+				SnapshotVersion: 1, Term: 2, LastLogIndex: 9, LastLogTerm: 2,
+				Configuration: raft.EncodeConfiguration(f.raft.GetConfiguration().Configuration()), ConfigurationIndex: 1, Size: int64(size),
+			}, &resp, strings.NewReader(strings.Repeat("s", size)))
+			if err != nil || resp.Success || resp.Term != 3 {
+				t.Errorf("%d bytes: %+v, %v", size, resp, err)
+			}
+		}
+		if last := f.raft.LastIndex(); last != 1 {
+			t.Errorf("the follower's log ends at entry %d", last)
+		}
+	})
+}
