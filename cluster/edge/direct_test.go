@@ -246,7 +246,6 @@ func TestDirectConsumersArePausedDrainedAndCanceled(t *testing.T) {
 	})
 }
 
-// The consumer that subscribes below level 4 is fed by the leader, and continues after the level is raised.
 func TestAStreamCountsTheAcksOfDirectConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStreamRig(t)
@@ -264,8 +263,12 @@ func TestAStreamCountsTheAcksOfDirectConsumers(t *testing.T) {
 		k.sub.Settle(leader.Ack, []queue.Range{{First: 1, Last: 2}})
 		k.sub.Settle(leader.Reject, []queue.Range{{First: 3, Last: 3}})
 		want("at the end of the stream", 2, 1)
-		_, err := heldDeliveries([]Settlement{{Subscription: k.sub, Outcome: leader.Ack, Ranges: []queue.Range{{First: 4, Last: 4}}}})
-		must(t, err)
+		fourth := []Settlement{{Subscription: k.sub, Outcome: leader.Ack, Ranges: []queue.Range{{First: 4, Last: 4}}}}
+		toMissingQueue := []queue.Routed{{Queues: []queue.ID{rigQueue + 1}}}
+		r.far.cfg.Locate = func(id queue.ID) (Target, bool) { return Target{Group: 1}, id == rigQueue }
+		wantAbort(t, r.far.Commit(t.Context(), Transaction{Messages: toMissingQueue, Settlements: fourth}), queue.TxQueueDeleted)
+		want("after an aborted transaction", 2, 1)
+		must(t, r.far.Commit(t.Context(), Transaction{Settlements: fourth}))
 		want("after a transaction", 3, 1)
 		must(t, k.sub.Cancel(t.Context()))
 		k.sub.Settle(leader.Ack, []queue.Range{{First: 5, Last: 5}})
@@ -278,6 +281,7 @@ func TestAStreamCountsTheAcksOfDirectConsumers(t *testing.T) {
 	})
 }
 
+// The consumer that subscribes below level 4 is fed by the leader, and continues after the level is raised.
 func TestSubBatchesAreDeliveredRecordByRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStreamRig(t)

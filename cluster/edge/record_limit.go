@@ -55,8 +55,7 @@ func (s *subscription) settleRead(outcome leader.Outcome, ranges ...queue.Range)
 	defer s.a.mu.Unlock()
 	before := s.records.read
 	for _, r := range ranges {
-		// A client may settle a delivery again after its transaction has failed, so the count must not go below 0.
-		s.records.read = max(s.records.read-int(r.Last-r.First+1), 0)
+		s.records.read = max(s.records.read-int(r.Last-r.First+1), 0) // a client may repeat a settlement whose commit it stopped awaiting
 	}
 	if s.direct != nil && outcome == leader.Ack {
 		s.direct.acked += before - s.records.read

@@ -53,13 +53,19 @@ func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
 	if err == nil {
 		err = e.commitWithRetries(ctx, tx.Messages, held, each)
 	}
-	if err == nil {
-		for _, h := range held {
-			h.forget()
+	e.txs.count(err)
+	if err != nil {
+		return err
+	}
+	for _, h := range held {
+		h.forget()
+	}
+	for _, t := range tx.Settlements {
+		if s := t.Subscription.s; s.reads() {
+			s.settleRead(t.Outcome, t.Ranges...)
 		}
 	}
-	e.txs.count(err)
-	return err
+	return nil
 }
 
 func aborted(reason queue.TxReason, id queue.ID) error {

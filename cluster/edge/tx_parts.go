@@ -16,19 +16,14 @@ type heldDelivery struct {
 	s *subscription
 }
 
-// heldDeliveries adds the requeue counts to a transaction's settlements. Settlements for stream queues only free memory, so it applies them
-// at once and omits them. It fails if a subscription no longer holds a message, which means that a second delivery of that message was
-// already settled.
+// heldDeliveries adds the requeue counts to a transaction's settlements. It omits those of stream consumers, which no queue stores.
+// It fails if a subscription no longer holds a message, which means that a second delivery of that message was already settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
-		s := t.Subscription.s
-		if s.reads() {
-			s.settleRead(t.Outcome, t.Ranges...)
-			continue
-		}
-		held, err = s.appendHeld(held, t)
-		if err != nil {
-			return nil, err
+		if s := t.Subscription.s; !s.reads() {
+			if held, err = s.appendHeld(held, t); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return held, nil
