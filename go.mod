@@ -3,7 +3,7 @@ module github.com/warrenmq/warren
 go 1.27.0
 
 require (
-	github.com/Azure/go-amqp v1.7.0
+	github.com/Azure/go-amqp v1.8.0
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/go-ldap/ldap/v3 v3.4.15
 	github.com/gobwas/ws v1.6.1
