@@ -149,7 +149,7 @@ func (h *Host) storedSegments(group uint64) (list []queue.Segment, err error) {
 // archivedGroup implements streamarchive.Group, without adding exported methods to Group.
 type archivedGroup struct{ *Group }
 
-func (g archivedGroup) HealthyFollowers() []string { return g.healthyFollowers() }
+func (g archivedGroup) HealthyFollowers() []string { return g.followersExcept(g.host.avoids) }
 
 func (g archivedGroup) ProgressLocked() streamarchive.Progress {
 	f := g.fsm

@@ -397,7 +397,7 @@ func (g *Group) transferToAnyVoter(ctx context.Context) error {
 	if len(voters) < 2 {
 		return nil
 	}
-	return g.transfer(ctx, append(g.healthyFollowers(), voters...)...)
+	return g.transfer(ctx, append(g.followersExcept(g.host.avoids), voters...)...)
 }
 
 // raiseFor proposes a Level entry if a batch needs a cluster level above the group's current level. This can happen when the publishing

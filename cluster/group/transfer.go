@@ -180,24 +180,23 @@ func (h *Host) SetIneligible(yes bool) {
 // avoids reports whether a node should lead only if no other replica can.
 func (h *Host) avoids(serverID string) bool { return h.cfg.Slow(serverID) || h.cfg.Flapping(serverID) }
 
-// healthyFollowers returns the voting followers that are responsive, not slow and not flapping.
-func (g *Group) healthyFollowers() []string {
-	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool {
-		return id == g.host.cfg.Self || g.host.avoids(id) || !g.responsive(id)
-	})
+// followersExcept returns the responsive voting followers, without those that skip selects.
+func (g *Group) followersExcept(skip func(serverID string) bool) []string {
+	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool { return id == g.host.cfg.Self || skip(id) || !g.responsive(id) })
 }
 
-// TransferToHealthy makes one attempt to move the leadership of each group to a follower that is neither slow nor flapping.
+// TransferToHealthy makes one attempt to move the leadership of each group to a follower that is not slow. A flapping follower is the
+// last choice, but is not excluded: a node that loses packets counts the failures of its own links against all of its peers.
 func (h *Host) TransferToHealthy(ctx context.Context) {
 	var transferring sync.WaitGroup
 	defer transferring.Wait()
 	for i, g := range slices.DeleteFunc(h.Groups(), func(g *Group) bool { return g.raft.State() != raft.Leader }) {
-		followers := g.healthyFollowers()
+		followers := g.followersExcept(h.avoids)
 		if len(followers) == 0 {
-			continue
+			followers = g.followersExcept(h.cfg.Slow)
 		}
 		slices.Sort(followers)
-		first := i % len(followers) // spreads the groups over the followers
+		first := i % max(len(followers), 1) // spreads the groups over the followers
 		transferring.Go(func() {
 			if err := g.transfer(ctx, slices.Concat(followers[first:], followers[:first])...); err != nil {
 				g.logger.Debug("leadership transfer failed", "error", err)

@@ -102,6 +102,28 @@ func TestLeadershipAvoidsAFlappingNodeUntilARebalance(t *testing.T) {
 	})
 }
 
+// A node that loses packets sees its links fail in turn, and counts each failure against the peer. The freezes give it the same counts.
+func TestASlowNodeGivesUpLeadershipAlthoughAllItsPeersSeemToBeFlapping(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		durable(c, "q", 0)
+		for freeze := range 8 {
+			resume := c.Pause(1 + freeze%2)
+			time.Sleep(3500 * time.Millisecond)
+			resume()
+			time.Sleep(5 * time.Second)
+		}
+		if c.Leads("q") != 0 {
+			t.Fatal("the leader changed before it became slow")
+		}
+		publishers := publishersOnAllNodes(c)
+		slowdowns["network"](c, 0)
+		keepPublishing(publishers, 15*time.Second, new([]string))
+		if c.Leads("q") == 0 {
+			t.Error("the slow node still leads the queue")
+		}
+	})
+}
+
 func TestPlannedRestartsDoNotDelayTheReturnOfLeadership(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for range 3 {
