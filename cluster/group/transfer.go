@@ -191,7 +191,7 @@ func (h *Host) TransferToHealthy(ctx context.Context) {
 	var transferring sync.WaitGroup
 	defer transferring.Wait()
 	for i, g := range slices.DeleteFunc(h.Groups(), func(g *Group) bool { return g.raft.State() != raft.Leader }) {
-		followers := g.followersExcept(h.avoids)
+		followers := slices.DeleteFunc(g.followersExcept(h.avoids), h.cfg.Yields)
 		if len(followers) == 0 {
 			followers = g.followersExcept(h.cfg.Slow)
 		}

@@ -103,25 +103,45 @@ func TestLeadershipAvoidsAFlappingNodeUntilARebalance(t *testing.T) {
 }
 
 // A node that loses packets sees its links fail in turn, and counts each failure against the peer. The freezes give it the same counts.
-func TestASlowNodeGivesUpLeadershipAlthoughAllItsPeersSeemToBeFlapping(t *testing.T) {
-	directed(t, func(t *testing.T, c *Cluster) {
-		durable(c, "q", 0)
-		for freeze := range 8 {
-			resume := c.Pause(1 + freeze%2)
-			time.Sleep(3500 * time.Millisecond)
-			resume()
-			time.Sleep(5 * time.Second)
-		}
-		if c.Leads("q") != 0 {
-			t.Fatal("the leader changed before it became slow")
-		}
-		publishers := publishersOnAllNodes(c)
-		slowdowns["network"](c, 0)
-		keepPublishing(publishers, 15*time.Second, new([]string))
-		if c.Leads("q") == 0 {
-			t.Error("the slow node still leads the queue")
-		}
-	})
+func TestASlowNodeTransfersLeadershipToAFlappingPeerAsALastChoice(t *testing.T) {
+	for _, test := range []struct {
+		name                       string
+		flapping, drained, leaders []int
+	}{
+		{name: "one peer is healthy", flapping: []int{1}, leaders: []int{2}},
+		{name: "both peers flap", flapping: []int{1, 2}, leaders: []int{1, 2}},
+		{name: "the other peer is drained", flapping: []int{1}, drained: []int{2}, leaders: []int{1}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				durable(c, "q", 0)
+				for _, i := range slices.Repeat(test.flapping, 4) {
+					resume := c.Pause(i)
+					time.Sleep(3500 * time.Millisecond)
+					resume()
+					time.Sleep(9 * time.Second)
+				}
+				for _, i := range test.flapping {
+					if !strings.Contains(c.log.String(), fmt.Sprintf("peer=n%d delay=40s", i+1)) {
+						t.Fatalf("the backoff of n%d does not outlast the test", i+1)
+					}
+				}
+				for _, i := range test.drained {
+					if err := c.Machines[i].Node().Drain(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if c.Leads("q") != 0 {
+					t.Fatal("the leader changed before it became slow")
+				}
+				slowdowns["network"](c, 0)
+				time.Sleep(15 * time.Second)
+				if leader := c.Leads("q"); !slices.Contains(test.leaders, leader) {
+					t.Errorf("machine %d leads the queue, want one of %v", leader, test.leaders)
+				}
+			})
+		})
+	}
 }
 
 func TestPlannedRestartsDoNotDelayTheReturnOfLeadership(t *testing.T) {

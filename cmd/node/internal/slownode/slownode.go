@@ -218,7 +218,7 @@ func (w *Watcher) Slowness() (cause string, delay time.Duration) {
 	return w.detector.cause, w.detector.delay
 }
 
-// Flapping reports whether a peer is in its backoff period after repeated failures. Leadership does not move back to such a peer.
+// Flapping reports whether a peer is in its backoff period after repeated failures. Such a peer is the last choice for leadership.
 func (w *Watcher) Flapping(serverID string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
