@@ -227,6 +227,22 @@ func (k *campaign) healOnce(ctx context.Context, c *cluster, seen map[string]tim
 		if err := k.advise(ctx, c, f.Commands, time.Since(seen[key]), false); err != nil {
 			return nil, err
 		}
+		if n := c.discardedAfterOutage(f); n != nil && time.Since(seen[key]) >= patience {
+			k.Logf("%s restarts to end that finding", n.Name())
+			k.stats["restarts after an outage"]++
+			n.sawOutage = false // the finding must not return
+			return found, k.restart(ctx, n)
+		}
 	}
 	return found, nil
+}
+
+// discardedAfterOutage returns the node of a finding whose remedy, a restart, has no command. A node that returns late from the crash of
+// a majority discards its uncommitted entries, and cannot tell that from a restored majority (docs/internals/history.md). The campaign
+// restores no disk, so it has no remedy for that finding without an outage, or for the other signs of a revert.
+func (c *cluster) discardedAfterOutage(f finding) *node {
+	if n := c.named(f.Node); f.Cause == "entries_discarded" && n != nil && n.sawOutage {
+		return n
+	}
+	return nil
 }

@@ -24,6 +24,8 @@ type node struct {
 	lost   bool // it is down for good
 	empty  bool // it has not served since its disk was emptied
 	old    bool // it runs the earlier release
+	// sawOutage means that the cluster has been without a majority since the node got its disk, so its logs may end in uncommitted entries.
+	sawOutage bool
 }
 
 // placement records which nodes are known to store the messages of a queue.
@@ -107,7 +109,7 @@ func (c *cluster) wipe(n *node, expect int) error {
 }
 
 func (c *cluster) forgetReplicas(n *node) {
-	n.empty = true
+	n.empty, n.sawOutage = true, false
 	for _, p := range c.queues {
 		delete(p.synced, n)
 	}
@@ -147,8 +149,18 @@ func memberNames(s *control.Status) (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
+func (c *cluster) observeOutage() {
+	if len(c.running()) > len(c.members())/2 {
+		return
+	}
+	for _, n := range c.intact() {
+		n.sawOutage = true
+	}
+}
+
 // observe updates the members, the placements and the role from the running nodes.
 func (c *cluster) observe(ctx context.Context) error {
+	c.observeOutage()
 	began, views := time.Now(), map[*node]*control.Status{}
 	var leader *node
 	for _, n := range c.members() {
