@@ -6,6 +6,7 @@ package link
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -28,8 +29,10 @@ import (
 const (
 	// aliveTimeout limits the time until the first byte from a node, including the connection.
 	aliveTimeout = 2 * time.Second
-	// lastExchangeTimeout replaces aliveTimeout for the last URL of an exchange. It exceeds the delay of a failed login.
-	lastExchangeTimeout = 4 * time.Second
+	// loginTimeout replaces aliveTimeout if the cause of a failure matters more than speed. It exceeds the delay of a failed login.
+	loginTimeout = 4 * time.Second
+	// explainAfter is how long the link fails before its rounds and exchanges use loginTimeout. An operator's commands always use it.
+	explainAfter = 10 * time.Second
 	// connectTimeout limits a connection attempt and a TLS handshake, each. They continue for a later call if their call gives up.
 	connectTimeout = 3 * time.Second
 	// headerTimeout limits the time until the header of the response. The first frame of a round can take 20 s.
@@ -53,8 +56,9 @@ type Caller struct {
 
 	mu        sync.Mutex
 	transport *http.Transport
-	caCert    string // the authorities that transport trusts
-	preferred string // the URL to try first
+	caCert    string    // the authorities that transport trusts
+	preferred string    // the URL to try first
+	failing   time.Time // the first failure since the last success, or zero
 	nodes     liveness
 }
 
@@ -82,26 +86,26 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 	for i, base := range urls {
 		// The last URL gets more time, because a slow login is better than none. An exchange is repeated soon, and must not stay stuck on a
 		// dead connection when a partition heals.
-		a := attempt{transport: transport, peer: &peer, base: base, name: name, alive: aliveTimeout}
+		a := attempt{transport: transport, peer: &peer, base: base, name: name, alive: c.aliveLimit(name)}
 		if name == standby.CallRound {
 			a.suspected = c.nodes.watch(base)
 		}
 		if i == len(urls)-1 {
 			a.alive, a.last = headerTimeout, true
 			if name == standby.CallExchange {
-				a.alive = lastExchangeTimeout
+				a.alive = loginTimeout
 			}
 		}
 		body, failed := a.run(ctx, bytes.NewReader(request))
 		if failed == nil {
-			c.prefer(base)
+			c.prefer(base, true)
 			c.nodes.suspect(silent)
 			return body, nil
 		}
 		if failed.class == unreachable {
 			silent = append(silent, base)
 		}
-		c.prefer(urls[(i+1)%len(urls)]) // also if ctx has ended, so that a caller with little time gets past a hung node
+		c.prefer(urls[(i+1)%len(urls)], false) // also if ctx has ended, so that a caller with little time gets past a hung node
 		if worst == nil || failed.class > worst.class {
 			worst = failed
 		}
@@ -116,10 +120,21 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 	return nil, worst.toError(name, len(urls))
 }
 
-func (c *Caller) prefer(url string) {
+func (c *Caller) prefer(url string, succeeded bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.preferred = url
+	if c.preferred, c.failing = url, cmp.Or(c.failing, time.Now()); succeeded {
+		c.failing = time.Time{}
+	}
+}
+
+func (c *Caller) aliveLimit(call string) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if (call == standby.CallRound || call == standby.CallExchange) && (c.failing.IsZero() || time.Since(c.failing) < explainAfter) {
+		return aliveTimeout
+	}
+	return loginTimeout
 }
 
 // prepare returns the transport for a peer, and its URLs in the order in which to try them.
@@ -209,11 +224,8 @@ func (a *attempt) run(ctx context.Context, request io.Reader) (io.ReadCloser, *f
 	r.Header["Idempotency-Key"] = nil // not sent; lets the transport repeat the request if a reused connection was closed
 	response, err := a.transport.RoundTrip(r)
 	if err != nil {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		cancel(nil)
-		return nil, a.explainError(err)
+		defer cancel(nil)
+		return nil, a.explainError(cmp.Or(context.Cause(ctx), err))
 	}
 	b := &body{ctx: ctx, cancel: cancel, body: response.Body, suspected: a.suspected}
 	if response.StatusCode == http.StatusOK && response.Header.Get("Content-Type") == standby.MediaType {

@@ -105,7 +105,7 @@ func TestErrorsNameTheCauseAndTheRemedy(t *testing.T) {
 		{strings.Replace(secure.URL, "https", "http", 1), "secret", ca, "scheme|change the URL to https", nil}, // it may reset first
 		{secure.URL, "secret2", ca, "check the user name and the password", standby.ErrInvalid},
 		{secure.URL + "/untagged", "secret", ca, "needs the tag", standby.ErrInvalid},
-		{secure.URL + "/other", "secret", ca, "not  paired", standby.ErrConflict},
+		{secure.URL + "/other", "secret", ca, `not\\x1b paired`, standby.ErrConflict},
 		{secure.URL + "/busy", "secret", ca, "no majority", nil},
 		{secure.URL + "/old", "secret", ca, "has no standby routes", standby.ErrInvalid},
 		{secure.URL + "/moved", "secret", ca, "redirects", standby.ErrInvalid},

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"unicode"
 
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/standby"
@@ -52,7 +51,7 @@ func (f *failure) toError(call string, urls int) error {
 }
 
 func (a *attempt) fail(c class, format string, args ...any) *failure {
-	return &failure{class: c, text: printable(a.base + " " + fmt.Sprintf(format, args...))}
+	return &failure{class: c, text: standby.Printable(a.base + " " + fmt.Sprintf(format, args...))}
 }
 
 // explainError describes a request that got no response.
@@ -128,14 +127,4 @@ func (a *attempt) explainResponse(r *http.Response) *failure {
 	}
 	return a.fail(misconfigured, "is not the HTTP API of Warren 0.4.0 or later (HTTP status %d); "+
 		"check the port and the path prefix", r.StatusCode)
-}
-
-// printable removes control characters, because a peer's text ends up in terminals and logs.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, text)
 }
