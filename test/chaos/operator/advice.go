@@ -126,6 +126,10 @@ func (k *campaign) advise(ctx context.Context, from *cluster, commands []remedy.
 		if r.code == 0 {
 			continue
 		}
+		if primary := k.other(c); primary.mayLackUsers && strings.Contains(r.err, "refused the login of user") {
+			k.stats["advised add_user"]++ // an error cannot have this command, because it needs the password
+			primary.addLinkUser(ctx)
+		}
 		if nested {
 			return nil
 		}
@@ -227,7 +231,7 @@ func (k *campaign) healOnce(ctx context.Context, c *cluster, seen map[string]tim
 		if err := k.advise(ctx, c, f.Commands, time.Since(seen[key]), false); err != nil {
 			return nil, err
 		}
-		if n := c.discardedAfterOutage(f); n != nil && time.Since(seen[key]) >= patience {
+		if n := c.discardedAfterOutage(f, found); n != nil && time.Since(seen[key]) >= patience {
 			k.Logf("%s restarts to end that finding", n.Name())
 			k.stats["restarts after an outage"]++
 			n.sawOutage = false // the finding must not return
@@ -239,9 +243,10 @@ func (k *campaign) healOnce(ctx context.Context, c *cluster, seen map[string]tim
 
 // discardedAfterOutage returns the node of a finding whose remedy, a restart, has no command. A node that returns late from the crash of
 // a majority discards its uncommitted entries, and cannot tell that from a restored majority (docs/internals/history.md). The campaign
-// restores no disk, so it has no remedy for that finding without an outage, or for the other signs of a revert.
-func (c *cluster) discardedAfterOutage(f finding) *node {
-	if n := c.named(f.Node); f.Cause == "entries_discarded" && n != nil && n.sawOutage {
+// restores no disk, so it has no remedy for that finding without an outage, or beside another sign of a revert, which a restart would erase.
+func (c *cluster) discardedAfterOutage(f finding, all []finding) *node {
+	another := slices.ContainsFunc(all, func(o finding) bool { return o.Kind == f.Kind && o.Node == f.Node && o.Cause != f.Cause })
+	if n := c.named(f.Node); f.Cause == "entries_discarded" && n != nil && n.sawOutage && !another {
 		return n
 	}
 	return nil

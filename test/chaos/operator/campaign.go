@@ -152,6 +152,7 @@ func (k *campaign) observe(ctx context.Context) error {
 			c.handingOver = false
 		}
 		if point := c.pair.RecoveryPoint; c.pair.Role == "standby" && c.pair.State == standby.Following && point != nil && !c.seen.Before(began) {
+			c.mayLackUsers = false
 			if point.After(c.excused) { // a standby reports its earlier point until its next round notices the loss
 				k.ledger.copied(c.index, point.Add(-clockTolerance))
 			}

@@ -47,6 +47,8 @@ type cluster struct {
 
 	gone     bool // all its disks were lost, and it has not been paired since
 	lostData bool // a disk was lost
+	// mayLackUsers means that the cluster was promoted without a recovery point, and has not been given the link's user since.
+	mayLackUsers bool
 	// handingOver means that a command may have made this cluster the standby, which has not been seen yet.
 	handingOver bool
 	handOverEnd time.Time // when that command has certainly ended

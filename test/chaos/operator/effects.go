@@ -53,6 +53,7 @@ func (k *campaign) account(ctx context.Context, e effect) error {
 		}
 	case "promote":
 		c.promoted = time.Now()
+		c.mayLackUsers = c.mayLackUsers || (e.has("--allow-incomplete") && strings.Contains(e.result.err, "users may be missing"))
 		// If a queue is unavailable, the messages remain the other cluster's alone.
 		if contents, err := c.Site.Contents(ctx, e.n.slot, "/", ""); err == nil && e.result.code == 0 {
 			k.ledger.require(c.index, contents)

@@ -105,7 +105,7 @@ func (k *campaign) loseCluster(_ context.Context, c *cluster, _ choice) error {
 		}
 	}
 	k.ledger.excuse(c.index, func(*message) bool { return true })
-	c.gone, c.handingOver, c.pair = true, false, standby.Status{}
+	c.gone, c.handingOver, c.mayLackUsers, c.pair = true, false, false, standby.Status{}
 	c.paired.Store(false)
 	return nil
 }

@@ -143,14 +143,21 @@ func (k *campaign) follow(ctx context.Context, c *cluster, ch choice) error {
 // followWith creates the user of the link on the other cluster, and makes c its standby.
 func (k *campaign) followWith(ctx context.Context, c *cluster, n *node, flags []string) (result, error) {
 	primary := k.other(c)
-	if on := primary.survivors(); len(on) > 0 { // both commands fail if the user exists or that cluster cannot change, and follow then shows it
-		on[0].ctl(ctx, "add_user", promotion.User, promotion.Password)
-		on[0].ctl(ctx, "set_user_tags", promotion.User, standby.Tag)
-	}
+	primary.addLinkUser(ctx)
 	r := c.Site.FollowRequest(primary.Site)
 	r.URLs[0] = strings.Replace(r.URLs[0], "//", "//"+r.User+":"+r.Password+"@", 1)
 	args := []string{"follow", strings.Join(r.URLs, ","), "--own-url", strings.Join(r.OwnURLs, ","), "--allow-plaintext", "--yes"}
 	return k.command(ctx, c, n, append(args, flags...)...)
+}
+
+// addLinkUser does nothing if the cluster cannot change. The command that needs the user then shows it.
+func (c *cluster) addLinkUser(ctx context.Context) {
+	if on := c.survivors(); len(on) > 0 {
+		on[0].ctl(ctx, "add_user", promotion.User, promotion.Password) // fails if the user exists
+		if on[0].ctl(ctx, "set_user_tags", promotion.User, standby.Tag).code == 0 {
+			c.mayLackUsers = false
+		}
+	}
 }
 
 // reset empties a node as RabbitMQ's users do. It then joins its cluster again.
