@@ -31,7 +31,7 @@ const (
 	aliveTimeout = 2 * time.Second
 	// loginTimeout replaces aliveTimeout if the cause of a failure matters more than speed. It exceeds the delay of a failed login.
 	loginTimeout = 4 * time.Second
-	// explainAfter is how long the link fails before its rounds and exchanges use loginTimeout. An operator's commands always use it.
+	// explainAfter is the time without a successful call after which rounds and exchanges use loginTimeout. Other calls always use it.
 	explainAfter = 10 * time.Second
 	// connectTimeout limits a connection attempt and a TLS handshake, each. They continue for a later call if their call gives up.
 	connectTimeout = 3 * time.Second
@@ -58,12 +58,12 @@ type Caller struct {
 	transport *http.Transport
 	caCert    string    // the authorities that transport trusts
 	preferred string    // the URL to try first
-	failing   time.Time // the first failure since the last success, or zero
+	succeeded time.Time // the latest successful call, or the creation of the Caller
 	nodes     liveness
 }
 
 // NewCaller returns a Caller. It has no goroutine or timer until its first call.
-func NewCaller(cfg Config) *Caller { return &Caller{cfg: cfg} }
+func NewCaller(cfg Config) *Caller { return &Caller{cfg: cfg, succeeded: time.Now()} }
 
 // Close closes the idle connections.
 func (c *Caller) Close() error {
@@ -123,15 +123,15 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 func (c *Caller) prefer(url string, succeeded bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.preferred, c.failing = url, cmp.Or(c.failing, time.Now()); succeeded {
-		c.failing = time.Time{}
+	if c.preferred = url; succeeded {
+		c.succeeded = time.Now()
 	}
 }
 
 func (c *Caller) aliveLimit(call string) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if (call == standby.CallRound || call == standby.CallExchange) && (c.failing.IsZero() || time.Since(c.failing) < explainAfter) {
+	if (call == standby.CallRound || call == standby.CallExchange) && time.Since(c.succeeded) < explainAfter {
 		return aliveTimeout
 	}
 	return loginTimeout

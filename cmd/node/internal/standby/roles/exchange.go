@@ -105,7 +105,7 @@ func (r *Roles) keepExchanging(ctx context.Context) {
 	var sent pair.Report
 	var due, called, stored time.Time
 	var target string
-	for failing := false; ; {
+	for failing, refused := false, false; ; {
 		s, changed := r.watch()
 		report := s.Report(r.cfg.Cluster.ID())
 		if news := report != sent; s.Role != pair.None && (news || !time.Now().Before(due)) {
@@ -126,12 +126,12 @@ func (r *Roles) keepExchanging(ctx context.Context) {
 					r.storeCallError(ctx, &s, err.Error())
 				}
 				switch {
-				case err != nil && !failing && ctx.Err() == nil:
+				case err != nil && (!failing || (isRefusal(err) && !refused)) && ctx.Err() == nil: // a refused login begins as a timeout
 					r.cfg.Logger.Warn("cannot exchange roles with the peer cluster; retrying", "peer", s.Peer.Name, "error", err)
 				case err == nil && failing:
 					r.cfg.Logger.Info("exchanged roles with the peer cluster again", "peer", s.Peer.Name)
 				}
-				failing = err != nil
+				failing, refused = err != nil, err != nil && (refused || isRefusal(err))
 			}
 		}
 		if !pause(ctx, changed, max(time.Until(due), progressPoll)) {

@@ -34,10 +34,11 @@ type site struct {
 	name  string
 	peer  *site
 	conns chan net.Conn
+	log   logBuffer
 
 	level, queues, lastID, followers, follows, calls atomic.Int64
 	deposed, hung, noMajority, noRounds, staysFrozen atomic.Bool
-	starting                                         atomic.Bool
+	starting, refusesLogins                          atomic.Bool
 	recoveries                                       atomic.Int64
 	ownFaults                                        atomic.Pointer[string]
 	missingUser                                      string
@@ -69,7 +70,7 @@ func (s *site) start(t *testing.T) {
 	s.level.Store(int64(level.Fifth))
 	caller := link.NewCaller(link.Config{Dial: s.dial})
 	s.Roles = New(Config{
-		Store: s, Caller: caller, Cluster: s, DefaultUser: "guest", Follow: s.copyPrimary, Logger: slog.New(slog.DiscardHandler),
+		Store: s, Caller: caller, Cluster: s, DefaultUser: "guest", Follow: s.copyPrimary, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 		Checker: s.checker(), Faults: func(context.Context) string { return *cmp.Or(s.ownFaults.Load(), new(string)) },
 		Handlers: map[string]Handler{standby.CallRound: slowRound},
 	})
@@ -146,6 +147,11 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.hung.Load() {
 		time.Sleep(30 * time.Second)
 		panic(http.ErrAbortHandler)
+	}
+	if s.refusesLogins.Load() {
+		time.Sleep(3 * time.Second) // the delay of a failed login
+		http.Error(w, `{"error":"not_authorized","reason":"Login failed"}`, http.StatusUnauthorized)
+		return
 	}
 	time.Sleep(roundTrip)
 	if s.onCall != nil {
