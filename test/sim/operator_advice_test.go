@@ -23,3 +23,11 @@ func TestAdviceEndsTheFinding(t *testing.T) {
 		})
 	}
 }
+
+func TestAStandbyFollowsItsRebuiltPrimary(t *testing.T) {
+	t.Parallel()
+	stats := checkHistory(t, 5, parseHistory(t, "follow:other wait lose_cluster rebuild wait follow:other:1 wait"))
+	if stats["follow"] != 2 || stats["advised promote"] > 0 {
+		t.Errorf("want two pairings and no promotion: %v", stats)
+	}
+}

@@ -146,8 +146,9 @@ func (k *campaign) observe(ctx context.Context) error {
 		}
 		if c.pair.Role == "standby" && (before != "standby" || c.handingOver) {
 			k.ledger.handOver(1 - c.index)
-			c.handingOver, c.gone = false, false
+			c.handingOver = false
 		}
+		c.gone = c.gone && c.pair.Role != "standby" && c.pair.Role != "primary"
 		if c.seen.After(c.handOverEnd) && c.pair.State != standby.Switching {
 			c.handingOver = false
 		}
