@@ -14,6 +14,8 @@ func TestAdviceEndsTheFinding(t *testing.T) {
 		"the standby is forgotten":                    {"follow:other wait forget_standby wait wait", "promote"},
 		"the standby has lost its majority":           {"follow:other wait lose_majority:other", "force_standalone_khepri_boot"},
 		"the standby was promoted":                    {"follow:other wait cut_link wait promote:other wait heal_link wait", "failback"},
+		// The stopped node delays the first round until the link is cut.
+		"the promoted standby lacks the link's user": {"wait stop:1 follow:other:1 cut_link wait promote:other:2 heal_link", "add_user"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
