@@ -64,8 +64,8 @@ type consumeLink struct {
 	term   uint64
 	send   func(leader.Request) error
 	close  func()
-	broken chan struct{}
-	once   sync.Once
+	fail   func()          // interrupts a blocked send; close must still follow
+	broken <-chan struct{} // closed by fail
 	window deliveryWindow
 	lease  atomic.Pointer[leader.Lease] // lease for the deliveries received over this link
 	pings  []time.Time                  // send times of the unanswered pings; guarded by attachment.mu
@@ -75,8 +75,6 @@ type consumeLink struct {
 
 // maxUnsettled is the number of uncommitted settlements at which only urgent requests are sent.
 const maxUnsettled = 4096
-
-func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
 
 func newAttachment(e *Edge, t Target) *attachment {
 	a := &attachment{

@@ -22,7 +22,7 @@ func (a *attachment) connect(ctx context.Context) (*consumeLink, error) {
 		return nil, err
 	}
 	if node == a.e.cfg.Self.Node {
-		return a.connectLocal(node)
+		return a.connectLocal(ctx, node)
 	}
 	if a.cutOffFrom(node) {
 		return nil, leader.ErrUnavailable
@@ -46,32 +46,33 @@ func (a *attachment) leaveIfCutOff() {
 }
 
 // connectLocal attaches to an engine in this process.
-func (a *attachment) connectLocal(node string) (*consumeLink, error) {
+func (a *attachment) connectLocal(ctx context.Context, node string) (*consumeLink, error) {
 	engine, term, ok := a.e.cfg.Local.Engine(a.target.Group)
 	if !ok {
 		return nil, leader.ErrNotLeading
 	}
-	link := &consumeLink{node: node, term: term, broken: make(chan struct{})}
+	ctx, cancel := context.WithCancel(ctx)
+	link := &consumeLink{node: node, term: term, broken: ctx.Done(), fail: cancel}
 	link.lease.Store(newLease())
 	link.window = newDeliveryWindow(a.e.cfg.Memory)
 	var detached atomic.Bool
 	link.lease.Load().Leading = func() bool { return engine.Leased() && !detached.Load() }
 	at, err := engine.AttachWithHistory(a.e.cfg.Self, func(ev leader.Event, history lineage.Point) { a.event(link, ev, history) })
 	if err != nil {
+		cancel()
 		return nil, err
 	}
 	link.send = at.Request
-	closed := make(chan struct{})
 	link.close = func() {
 		detached.Store(true)
-		close(closed)
+		cancel()
 		at.Detach()
 	}
 	a.e.running.Go(func() {
 		select {
 		case <-engine.Ended():
 			link.fail()
-		case <-closed:
+		case <-link.broken:
 		}
 	})
 	return link, nil
@@ -85,6 +86,7 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 	}
 	lease := newLease()
 	ctx, cancel := context.WithCancel(ctx)
+	defer a.e.onLeaderChange(ctx, a.target, node, cancel)()
 	stream, err := pb.NewEdgeClient(conn).Consume(ctx)
 	if err == nil {
 		err = stream.Send(&pb.ConsumeRequest{Request: &pb.ConsumeRequest_Attach{Attach: &pb.Attach{Group: a.target.Group}}})
@@ -97,7 +99,7 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 		cancel()
 		return nil, fmt.Errorf("consume stream to %s: %w", node, err)
 	}
-	link := &consumeLink{node: node, term: first.Term, broken: make(chan struct{}), close: cancel}
+	link := &consumeLink{node: node, term: first.Term, broken: ctx.Done(), fail: cancel, close: cancel}
 	link.lease.Store(lease)
 	if first.AcceptsWindow {
 		link.window = newDeliveryWindow(a.e.cfg.Memory)

@@ -165,8 +165,10 @@ func (e *Edge) retryAtLeader(ctx context.Context, t Target, request func(ctx con
 	for tries := 0; ; tries++ {
 		node, err := e.leaderOf(ctx, t)
 		if err == nil {
-			attempt, cancel := e.whileLeader(ctx, t, node)
+			attempt, cancel := context.WithCancel(ctx)
+			stop := e.onLeaderChange(ctx, t, node, cancel)
 			err = request(attempt, node)
+			stop()
 			cancel()
 		}
 		if err == nil {

@@ -20,18 +20,19 @@ func (e *Edge) connect(ctx context.Context, t Target, handle responseHandler) (*
 		return nil, err
 	}
 	if node == e.cfg.Self.Node {
-		return e.connectLocal(t.Group, handle)
+		return e.connectLocal(ctx, t.Group, handle)
 	}
-	return e.connectRemote(ctx, node, t.Group, handle)
+	return e.connectRemote(ctx, node, t, handle)
 }
 
 // connectLocal opens a publishing link to a group's engine in this process.
-func (e *Edge) connectLocal(group uint64, handle responseHandler) (*publishLink, error) {
+func (e *Edge) connectLocal(ctx context.Context, group uint64, handle responseHandler) (*publishLink, error) {
 	engine, _, ok := e.cfg.Local.Engine(group)
 	if !ok {
 		return nil, leader.ErrNotLeading
 	}
-	link := &publishLink{node: e.cfg.Self.Node, stats: e.stats.forNode(e.cfg.Self.Node), broken: make(chan struct{}), close: func() {}}
+	ctx, cancel := context.WithCancel(ctx)
+	link := &publishLink{node: e.cfg.Self.Node, stats: e.stats.forNode(e.cfg.Self.Node), broken: ctx.Done(), fail: cancel}
 	link.send = func(f *flight) error {
 		engine.Publish(f.batch, func(a queue.Result, err error) { handle(link, a, f.seq, err) })
 		return nil
@@ -40,20 +41,21 @@ func (e *Edge) connectLocal(group uint64, handle responseHandler) (*publishLink,
 }
 
 // connectRemote opens a publishing link to another node, over a gRPC stream.
-func (e *Edge) connectRemote(ctx context.Context, node string, group uint64, handle responseHandler) (*publishLink, error) {
+func (e *Edge) connectRemote(ctx context.Context, node string, t Target, handle responseHandler) (*publishLink, error) {
 	conn, err := e.cfg.Conns.Conn(node)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", node, err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
+	defer e.onLeaderChange(ctx, t, node, cancel)()
 	stream, err := pb.NewEdgeClient(conn).Publish(ctx)
 	if err != nil {
 		cancel()
 		return nil, fmt.Errorf("publish stream to %s: %w", node, err)
 	}
-	link := &publishLink{node: node, stats: e.stats.forNode(node), broken: make(chan struct{}), close: cancel}
+	link := &publishLink{node: node, stats: e.stats.forNode(node), broken: ctx.Done(), fail: cancel}
 	link.send = func(f *flight) error {
-		return stream.Send(&pb.PublishRequest{Group: group, Batch: f.batch, Seq: f.seq})
+		return stream.Send(&pb.PublishRequest{Group: t.Group, Batch: f.batch, Seq: f.seq})
 	}
 	e.running.Go(func() {
 		defer link.fail()

@@ -96,18 +96,9 @@ func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error
 	if err != nil {
 		return true, err
 	}
-	defer link.close()
-	// Close the link if the leader changes. The old leader may have failed without closing the connection, and a send to it would stay
-	// blocked.
-	watching, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer repeat(watching, followEvery, func() {
-		if node, err := r.e.leaderOf(watching, t); err == nil && node != link.node {
-			link.fail()
-			link.close()
-		}
-	})()
-	timeout := time.AfterFunc(restoreTimeout, func() { link.fail(); link.close() })
+	defer link.fail()
+	defer r.e.onLeaderChange(ctx, t, link.node, link.fail)()
+	timeout := time.AfterFunc(restoreTimeout, link.fail)
 	defer timeout.Stop()
 	for sent := 0; ; {
 		switch {

@@ -93,12 +93,9 @@ type publishLink struct {
 	node   string
 	stats  *nodeStats          // counts the batches completed over this link
 	send   func(*flight) error // sends in order; responses go to session.handleResponse
-	close  func()
-	broken chan struct{} // closed when the link fails
-	once   sync.Once
+	fail   func()              // closes the link, and interrupts a blocked send
+	broken <-chan struct{}     // closed by fail
 }
-
-func (l *publishLink) fail() { l.once.Do(func() { close(l.broken) }) }
 
 func messageBytes(m *queue.Message) int {
 	return m.PayloadSize() + len(m.RoutingKey) + len(m.Exchange) + 60 + 4*m.Ordinals()
@@ -253,7 +250,7 @@ func (s *session) run(ctx context.Context) {
 		if s.use(ctx, link) {
 			tries = -1
 		}
-		link.close()
+		link.fail()
 		if s.resendVoided() {
 			tries = -1
 		}

@@ -54,8 +54,9 @@ func (e *Edge) step(ctx context.Context, t Target, c queue.Tx, part *txPart) (qu
 // stepAt sends a step to one node. There is no timeout, because a large transaction or a slow disk can take a long time. To avoid waiting
 // forever for a failed node, the call is canceled when another node becomes leader.
 func (e *Edge) stepAt(ctx context.Context, t Target, node string, c queue.Tx, part *txPart) (queue.TxResult, error) {
-	ctx, cancel := e.whileLeader(ctx, t, node)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	defer e.onLeaderChange(ctx, t, node, cancel)()
 	if node == e.cfg.Self.Node {
 		engine, _, ok := e.cfg.Local.Engine(t.Group)
 		if !ok {
@@ -76,15 +77,15 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
 }
 
-// whileLeader returns a context that is canceled when the given node no longer serves t.
-func (e *Edge) whileLeader(ctx context.Context, t Target, node string) (context.Context, context.CancelFunc) {
+// onLeaderChange calls abort when node no longer serves t, until stop is called. A silent node would otherwise block the caller.
+func (e *Edge) onLeaderChange(ctx context.Context, t Target, node string, abort func()) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := repeat(ctx, followEvery, func() {
+	stopTimer := repeat(ctx, followEvery, func() {
 		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || (err == nil && now != node) {
-			cancel()
+			abort()
 		}
 	})
-	return ctx, func() { stop(); cancel() }
+	return func() { stopTimer(); cancel() }
 }
 
 // repeat calls f periodically until ctx is done. stop only cancels the timer for the first call, so the caller must also cancel ctx.
