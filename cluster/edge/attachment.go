@@ -64,8 +64,8 @@ type consumeLink struct {
 	term   uint64
 	send   func(leader.Request) error
 	close  func()
-	fail   func()          // interrupts a blocked send; close must still follow
-	broken <-chan struct{} // closed by fail
+	fail   func()          // ends the link and interrupts a blocked send; close must still follow
+	broken <-chan struct{} // closed when the link has ended
 	window deliveryWindow
 	lease  atomic.Pointer[leader.Lease] // lease for the deliveries received over this link
 	pings  []time.Time                  // send times of the unanswered pings; guarded by attachment.mu

@@ -93,8 +93,8 @@ type publishLink struct {
 	node   string
 	stats  *nodeStats          // counts the batches completed over this link
 	send   func(*flight) error // sends in order; responses go to session.handleResponse
-	fail   func()              // closes the link, and interrupts a blocked send
-	broken <-chan struct{}     // closed by fail
+	fail   func()              // ends the link and interrupts a blocked send
+	broken <-chan struct{}     // closed when the link has ended
 }
 
 func messageBytes(m *queue.Message) int {

@@ -10,7 +10,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/inflight"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -21,6 +23,7 @@ type silentLeader struct {
 	step    string
 	conn    *grpc.ClientConn
 	deposed atomic.Bool
+	opened  atomic.Int32 // streams
 	blocked atomic.Int32 // calls that are blocked at the step
 }
 
@@ -45,6 +48,7 @@ func (s *silentLeader) reach(ctx context.Context, step string) error {
 }
 
 func (s *silentLeader) open(ctx context.Context, _ *grpc.StreamDesc, _ *grpc.ClientConn, _ string, _ grpc.Streamer, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	s.opened.Add(1)
 	return &silentStream{node: s, ctx: ctx}, s.reach(ctx, "open")
 }
 
@@ -87,17 +91,19 @@ func TestASilentLeaderDoesNotHoldUpItsSuccessor(t *testing.T) {
 				r.edge.cfg.Local, r.edge.cfg.Conns = silent, silent
 				r.edge.mu.Unlock()
 
-				r.publish("1")
+				confirms := &tally{seen: make(map[uint64]int)}
+				m := queue.Message{Body: []byte("1"), TTL: queue.NoTTL}
+				must(t, r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: confirms, Tag: 1}))
 				subscribed := make(chan *hold, 1)
 				go func() {
 					h := &hold{}
-					if _, err := r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, inflight.Unlimited, h); err == nil {
+					if _, err := r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 2, Bytes: 1 << 20}, inflight.Unlimited, h); err == nil {
 						subscribed <- h
 					}
 				}()
 				time.Sleep(time.Second)
-				if n := silent.blocked.Load(); n != blocked {
-					t.Fatalf("%d calls are blocked before the leader change, want %d", n, blocked)
+				if opened, n := silent.opened.Load(), silent.blocked.Load(); opened != 2 || n != blocked {
+					t.Fatalf("before the leader change, %d streams were opened and %d calls are blocked, want 2 and %d", opened, n, blocked)
 				}
 
 				silent.deposed.Store(true)
@@ -106,6 +112,9 @@ func TestASilentLeaderDoesNotHoldUpItsSuccessor(t *testing.T) {
 					t.Fatalf("after the leader change, %d calls are still blocked, and %d consumers have subscribed", n, len(subscribed))
 				}
 				wantBodies(t, "at the new leader", (<-subscribed).take(), "1")
+				if confirms.count() != 1 || confirms.seen[1] != 1 || confirms.err != nil {
+					t.Fatalf("the confirms are %v, with the error %v", confirms.seen, confirms.err)
+				}
 			})
 		})
 	}

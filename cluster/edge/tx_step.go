@@ -77,7 +77,8 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
 }
 
-// onLeaderChange calls abort when node no longer serves t, until stop is called. A silent node would otherwise block the caller.
+// onLeaderChange polls until stop is called, and calls abort each time that node no longer serves t. An unresponsive node would
+// otherwise block the caller. A poll in progress can call abort after stop has returned.
 func (e *Edge) onLeaderChange(ctx context.Context, t Target, node string, abort func()) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	stopTimer := repeat(ctx, followEvery, func() {
