@@ -119,3 +119,50 @@ func TestASilentLeaderDoesNotHoldUpItsSuccessor(t *testing.T) {
 		})
 	}
 }
+
+// noReplica is a node without a replica of the group. It has to ask other nodes for the leader.
+type noReplica struct{ *silentLeader }
+
+func (noReplica) Leader(uint64) (string, bool) { return "", false }
+
+func TestAPublisherWithoutAReplicaFindsALeaderWhoseAnnouncementItMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newConsumerRig(t)
+		silent := &silentLeader{local: r.l}
+		var queries atomic.Int32
+		query := func(_ context.Context, _ string, _, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+			queries.Add(1)
+			reply.(*pb.LeaderReply).Leader, _ = silent.Leader(1)
+			return nil
+		}
+		var err error
+		silent.conn, err = grpc.NewClient("passthrough:///silent", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithStreamInterceptor(silent.open), grpc.WithUnaryInterceptor(query))
+		must(t, err)
+		t.Cleanup(func() { must(t, silent.conn.Close()) })
+		synctest.Wait()
+		r.edge.mu.Lock()
+		r.edge.cfg.Local, r.edge.cfg.Conns = noReplica{silent}, silent
+		r.edge.cfg.Replicas = func(uint64) []string { return []string{"replica"} }
+		r.edge.mu.Unlock()
+
+		confirms := &tally{seen: make(map[uint64]int)}
+		m := queue.Message{Body: []byte("1"), TTL: queue.NoTTL}
+		must(t, r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: confirms, Tag: 1}))
+		time.Sleep(2 * time.Second)
+		if opened := silent.opened.Load(); opened != 1 || confirms.count() != 0 {
+			t.Fatalf("before the leader change, %d streams were opened and %d messages are confirmed, want 1 and 0", opened, confirms.count())
+		}
+
+		silent.deposed.Store(true)
+		time.Sleep(2 * followEvery)
+		if confirms.count() != 1 || confirms.seen[1] != 1 || confirms.err != nil {
+			t.Fatalf("the confirms are %v, with the error %v", confirms.seen, confirms.err)
+		}
+		before := queries.Load()
+		time.Sleep(time.Minute)
+		if n := queries.Load() - before; n != 0 {
+			t.Errorf("an idle session asked for the leader %d times", n)
+		}
+	})
+}
