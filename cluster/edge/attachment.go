@@ -122,8 +122,7 @@ func (a *attachment) run(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			tries++
-			if !pause(ctx, tries) {
+			if tries++; !pause(ctx, tries) {
 				return
 			}
 			continue
@@ -163,8 +162,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	defer renew.Stop()
 	requests = append(a.renewLease(link), requests...)
 	for periodic := false; ; {
-		first := a.memoryRequests(link, periodic)
-		if first != nil {
+		if first := a.memoryRequests(link, periodic); first != nil {
 			requests = append(first, requests...)
 		}
 		if periodic {
@@ -423,11 +421,7 @@ func (a *attachment) cancelConfirmed(sub uint64) {
 
 // settled drops the committed settlements, up to the given sequence number. The caller holds mu.
 func (a *attachment) settled(number uint64) {
-	n := 0
-	for n < len(a.unsettled) && a.unsettled[n].Number <= number {
-		n++
-	}
-	a.unsettled = slices.Delete(a.unsettled, 0, n)
+	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool { return u.Number <= number })
 	a.progressed()
 	if a.due() {
 		a.signal()

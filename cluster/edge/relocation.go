@@ -40,8 +40,8 @@ type relocations struct {
 
 // question records when a leader first called resuming for a move.
 type question struct {
-	number  uint64
-	lastSub uint64 // later subscriptions have begun after the hold
+	group, number uint64
+	lastSub       uint64 // later subscriptions have begun after the hold
 }
 
 // departure records where a waiting subscription has come from.
@@ -72,10 +72,14 @@ func (e *Edge) relocated(id queue.ID, to Target) {
 		e.targets[id] = to
 		e.divert(id, from)
 	}
-	e.relocations.mu.Lock()
-	e.relocations.switched[id] = time.Now()
-	e.relocations.mu.Unlock()
-	e.relocations.signal()
+	e.relocations.collectLater(id)
+}
+
+func (r *relocations) collectLater(id queue.ID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.switched[id] = time.Now()
+	r.signal()
 }
 
 // Reset is like ForgetAll, but follows the moves that the reset has skipped. It takes the targets of all replicated queues.
@@ -111,31 +115,31 @@ func (r *relocations) run(ctx context.Context) {
 
 // advance reports whether work is left.
 func (r *relocations) advance() bool {
-	e := r.e
-	e.mu.RLock()
-	detours := slices.Collect(maps.Keys(e.detours))
-	e.mu.RUnlock()
+	r.e.mu.RLock()
+	detours := slices.Collect(maps.Keys(r.e.detours))
+	r.e.mu.RUnlock()
 	for _, id := range detours {
-		e.endDetour(id)
+		r.e.endDetour(id)
 	}
 	r.mu.Lock()
-	var overdue []queue.ID
+	overdue := make(map[queue.ID]question)
 	for id, at := range r.switched {
 		if time.Since(at) >= relocationPatience {
-			overdue = append(overdue, id)
+			overdue[id] = r.asked[id]
 			delete(r.switched, id)
 		}
 	}
 	left := len(r.switched)
 	r.mu.Unlock()
-	for _, id := range overdue {
-		r.collect(id)
+	for id, asked := range overdue {
+		r.collect(id, asked.group)
 	}
 	return r.resubscribe()+left+len(detours) > 0
 }
 
-// collect takes a queue's subscriptions from its old group, whose leader has not ended them. That leader may have failed.
-func (r *relocations) collect(id queue.ID) {
+// collect takes a queue's subscriptions from its old group, whose leader may have failed before it ended them. With outdated definitions,
+// the queue can be back in that group. So they stay until the delivery lease has expired, or the new group's leader is waiting for them.
+func (r *relocations) collect(id queue.ID, waitingGroup uint64) {
 	to, defined := r.e.target(id)
 	for _, a := range r.e.allAttachments() {
 		if !defined || a.target == to || a == r.waiting {
@@ -144,11 +148,14 @@ func (r *relocations) collect(id queue.ID) {
 		a.events.Lock()
 		a.mu.Lock()
 		for _, s := range a.subs {
-			if s.queue != id {
-				continue
-			}
-			if r.depart(s); a.link != nil { // the leader keeps s until the link ends, if the queue has already moved back
-				a.link.fail()
+			switch {
+			case s.queue != id:
+			case waitingGroup != to.Group && time.Since(a.renewed) <= leader.LeaseDuration:
+				r.collectLater(id)
+			default:
+				if r.depart(s); a.link != nil { // the leader keeps s until the link ends, if the queue has already moved back
+					a.link.fail()
+				}
 			}
 		}
 		a.mu.Unlock()
@@ -253,12 +260,11 @@ func (s *subscription) flushArrived(requests []leader.Request) []leader.Request 
 	if !s.arrived {
 		return requests
 	}
-	a := s.a
-	first := len(a.unsettled)
+	first := len(s.a.unsettled)
 	resume, after := s.resume(nil)
 	if resume != nil {
 		requests = append(requests, resume)
-		for _, settle := range a.unsettled[first:] {
+		for _, settle := range s.a.unsettled[first:] {
 			requests = append(requests, settle)
 		}
 		requests = append(requests, leader.Resumed{})
@@ -271,7 +277,7 @@ func (s *subscription) flushArrived(requests []leader.Request) []leader.Request 
 func (r *relocations) resuming(group uint64, id queue.ID, number uint64) (yes bool) {
 	r.mu.Lock()
 	if r.asked[id].number != number {
-		r.asked[id] = question{number, r.e.subs.Load()}
+		r.asked[id] = question{group, number, r.e.subs.Load()}
 	}
 	lastSub := r.asked[id].lastSub
 	r.mu.Unlock()

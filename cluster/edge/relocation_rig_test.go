@@ -172,6 +172,9 @@ func (r *moveRig) move(id queue.ID, number uint64, from *moveGroup) (home *moveG
 func (r *moveRig) define(p placement) {
 	for _, n := range r.nodes {
 		due := time.Now().Add(r.delay())
+		if n.lag > 0 {
+			due = due.Add(time.Duration(r.intn(int(n.lag))))
+		}
 		n.changes <- func() {
 			time.Sleep(time.Until(due))
 			n.mu.Lock()
@@ -191,7 +194,8 @@ type moveNode struct {
 	name    string
 	edge    *Edge
 	changes chan func()
-	cutOff  atomic.Bool // the node can reach no leader, and no leader can reach it
+	cutOff  atomic.Bool   // the node can reach no leader, and no leader can reach it
+	lag     time.Duration // the limit of an additional delay of the definitions
 
 	mu         sync.Mutex
 	placements map[queue.ID]placement

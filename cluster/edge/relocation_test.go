@@ -20,7 +20,8 @@ import (
 )
 
 // Several queues move at once while two edges publish, consume and get. The edges learn of each move late, and some moves are canceled.
-// With two seeds out of three, leaders also fail. A seed does not fix the order of the goroutines, so repeat a failure with -count.
+// With every other seed, one edge can be several moves behind. With two out of three, leaders also fail.
+// A seed does not fix the order of the goroutines, so repeat a failure with -count.
 func TestPublishesAndSettlementsTakeEffectOnceWhileQueuesMove(t *testing.T) {
 	for s := *seed; s < *seed+testtier.Size[int64](12, 300); s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { workThroughMoves(t, s) }) })
@@ -32,6 +33,8 @@ func workThroughMoves(t *testing.T, seed int64) {
 	ids := []queue.ID{5, 6, 7}
 	r := newMoveRig(t, seed, ids)
 	r.failOneIn.Store([]int64{0, 100, 20}[uint64(seed)%3])
+	lag := []time.Duration{0, time.Second}[uint64(seed)%2]
+	r.nodes[leader.EdgeID{Node: "b", Epoch: 1}].lag = lag
 
 	var movers, publishers, consumers sync.WaitGroup
 	var moved, drained atomic.Bool
@@ -75,7 +78,7 @@ func workThroughMoves(t *testing.T, seed int64) {
 	for _, q := range queues {
 		q.checkStored()
 	}
-	time.Sleep(time.Second) // longer than any delay of the definitions, plus relocationPatience
+	time.Sleep(lag + time.Second) // longer than any delay of the definitions, plus relocationPatience
 	for _, n := range r.nodes {
 		checkIdle(t, n.edge)
 	}

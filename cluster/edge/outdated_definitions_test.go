@@ -1,0 +1,69 @@
+package edge
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
+)
+
+// A node without consumers learns of no move until the queue is back in its first group. A consumer then subscribes there, and the node
+// slowly applies the earlier moves.
+func TestAConsumerKeepsItsMessagesWhileItsNodeLearnsOfEarlierMoves(t *testing.T) {
+	for _, leaderFails := range []bool{false, true} {
+		t.Run(fmt.Sprint("leader fails: ", leaderFails), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newMoveRig(t, 1, []queue.ID{rigQueue})
+				n, first := r.nodes[leader.EdgeID{Node: "a", Epoch: 1}], r.groups[1]
+				first.fill(rigQueue, "held")
+				next := make(chan struct{})
+				for number, home, left := uint64(1), first, false; !left || home != first; number++ {
+					n.changes <- func() { <-next }
+					home = r.move(rigQueue, number, home)
+					left = left || home != first
+				}
+				consume := func(n *moveNode) *stalledConsumer {
+					k := &stalledConsumer{memory: inflight.NewHolder(nil, "", 1)}
+					var err error
+					k.sub, err = n.edge.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 2, Bytes: 1 << 20}, k.memory, k)
+					r.check(err)
+					time.Sleep(time.Second)
+					return k
+				}
+				k, other := consume(n), consume(r.nodes[leader.EdgeID{Node: "b", Epoch: 1}])
+				if got := k.take(); len(got) != 1 {
+					t.Errorf("the consumer got %d messages, want 1", len(got))
+				}
+
+				for n.placement(rigQueue).group == first.id {
+					next <- struct{}{}
+					synctest.Wait()
+				}
+				n.cutOff.Store(leaderFails)
+				if leaderFails {
+					first.restart(false)
+				} else {
+					time.Sleep(time.Minute)
+				}
+				n.cutOff.Store(false)
+				time.Sleep(relocationPatience)
+				k.sub.Settle(leader.Ack, one(1))
+				close(next)
+				time.Sleep(time.Minute)
+
+				if again := append(k.take(), other.take()...); len(again) > 0 {
+					t.Errorf("the acknowledged message was delivered again, with %d requeues", again[0].Returned)
+				}
+				first.log.Locked(func(s *queue.State) {
+					if got := s.Queue(rigQueue).Messages(); got != 0 {
+						t.Errorf("the queue has %d messages, want 0", got)
+					}
+				})
+			})
+		})
+	}
+}
