@@ -198,7 +198,7 @@ func (e *Edge) follow(ctx context.Context) {
 		for t, s := range e.sessions {
 			if id, hosted := e.cfg.Local.Leader(t.Group); t.Group != 0 && hosted && id != "" {
 				s.moved(id)
-			} else if t.Group != 0 && !hosted && s.hasPublishesUpTo(time.Now().Add(-followEvery)) {
+			} else if t.Group != 0 && t.parked == 0 && !hosted && s.hasPublishesUpTo(time.Now().Add(-followEvery)) {
 				e.running.Go(func() {
 					if id, err := e.queryLeader(ctx, t.Group); err == nil { // after an error, the next check asks again
 						s.moved(id)

@@ -20,8 +20,8 @@ const (
 	relocationPoll = 2 * time.Millisecond
 	// relocationRetry is also how long a refused request waits before it goes to the same group again. Publishes back off from there.
 	relocationRetry = 20 * time.Millisecond
-	// relocationPatience replaces relocationRetry for a subscription while the queue's move is active. It is also how long a subscription
-	// stays with the old group after the switch, so that the deliveries in transit arrive.
+	// relocationPatience replaces relocationRetry for a subscription while the queue's move is active. It is also the least time that a
+	// subscription stays with the old group after the switch, so that the deliveries in transit arrive.
 	relocationPatience = 250 * time.Millisecond
 )
 
@@ -35,7 +35,7 @@ type relocations struct {
 
 	mu       sync.Mutex
 	switched map[queue.ID]time.Time // the queues that may still have subscriptions in their old group
-	asked    map[queue.ID]question  // the arriving queues whose leader is waiting for this node
+	asked    map[queue.ID]question  // the arriving queues whose leader is waiting for this node, or has given up
 }
 
 // question records when a leader first called resuming for a move.
@@ -138,7 +138,7 @@ func (r *relocations) advance() bool {
 }
 
 // collect takes a queue's subscriptions from its old group, whose leader may have failed before it ended them. With outdated definitions,
-// the queue can be back in that group. So they stay until the delivery lease has expired, or the new group's leader is waiting for them.
+// the queue can be back in that group. So the subscriptions stay until the new group asks for them, or the old one has long been silent.
 func (r *relocations) collect(id queue.ID, waitingGroup uint64) {
 	to, defined := r.e.target(id)
 	for _, a := range r.e.allAttachments() {
@@ -150,7 +150,7 @@ func (r *relocations) collect(id queue.ID, waitingGroup uint64) {
 		for _, s := range a.subs {
 			switch {
 			case s.queue != id:
-			case waitingGroup != to.Group && time.Since(a.renewed) <= leader.LeaseDuration:
+			case s.requested && waitingGroup != to.Group && time.Since(a.renewed) <= 3*leader.LeaseDuration: // longer than an election
 				r.collectLater(id)
 			default:
 				if r.depart(s); a.link != nil { // the leader keeps s until the link ends, if the queue has already moved back

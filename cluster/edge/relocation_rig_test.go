@@ -78,7 +78,9 @@ func newMoveRig(t *testing.T, seed int64, queues []queue.ID) *moveRig {
 	for _, g := range r.groups {
 		r.running.Go(func() {
 			for ctx.Err() == nil {
-				g.leadOneTerm()
+				if !g.leaderless.Load() {
+					g.leadOneTerm()
+				}
 				wait.Sleep(ctx, r.delay())
 			}
 		})
@@ -234,6 +236,8 @@ type moveGroup struct {
 	id     uint64
 	log    *transient.Log
 	depose context.CancelFunc // ends the current term; guarded by mu
+
+	leaderless atomic.Bool // no leader follows the current one
 }
 
 // emptyLog gives the group a new log.
